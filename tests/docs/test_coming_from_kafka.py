@@ -8,6 +8,7 @@ import pytest
 from tests.http.nodes import open_nodes
 from tests.support.cluster import ok, real_cluster
 from yakt import cli
+from yakt.client.translation import translate_line
 from yakt.line.grammar import usage_fault
 
 PAGE = (Path(__file__).parents[2] / "docs" / "coming-from-kafka.md").read_text(encoding="utf-8")
@@ -29,14 +30,15 @@ def test_every_command_parses():
     for command in commands:
         name, *arguments = command.split()
         if is_line(command):
-            assert usage_fault(command) is None, command
+            assert usage_fault(translate_line(command)) is None, command
         elif arguments:  # otherwise the text only names the command
             cli.load_subcommand(name, cli.SUBCOMMANDS[name])[1].parse_args(arguments)
 
 
 async def test_the_lines_of_the_command_table_succeed_in_their_order(tmp_path):
     table = PAGE.partition("## Commands")[2].partition("\n## ")[0]
-    lines = [command for command in commands_in(table) if is_line(command) and "id=4" not in command]  # no node 4 runs
+    lines = [translate_line(command) for command in commands_in(table) if is_line(command)]
+    lines = [line for line in lines if "id=4" not in line]  # no node 4 runs
     assert len(lines) > 20
     async with real_cluster(tmp_path, 1) as cluster:
         node = cluster.node(1)

@@ -6,7 +6,7 @@ import shutil
 import attrs
 import pytest
 
-from tests.docs.advice import PAGE, ROOT, assert_healthy, reason_with
+from tests.docs.advice import ROOT, assert_healthy, reason_with
 from tests.ops.backup.commands import recover, stop_all
 from tests.support.bad_days import has, name_voters, roles, start_nodes, three_nodes, until, write
 from tests.support.cluster import ask, ok, real_cluster, steady
@@ -135,10 +135,10 @@ async def test_records_that_the_leader_lacks_are_kept_or_given_up(tmp_path, keep
 
 async def test_the_alerts_about_brokers_lead_to_the_broker_and_its_removal_leaves_no_replica_behind(tmp_path):
     async def shown_by(alert):
-        """The rows of all reads in the alert and in its row of the page, as text."""
-        texts = (re.search(rf"(?s)alert: {alert}\n(.*?)(- alert|\Z)", ALERTS)[1], re.search(f"`{alert}`.*", PAGE)[0])
+        """The rows of all reads in the alert, as text."""
+        text = re.search(rf"(?s)alert: {alert}\n(.*?)(- alert|\Z)", ALERTS)[1]
         rows = []
-        for command in re.findall("`yakt ((?!partition reassign)[^`]+)`", " ".join(texts)):
+        for command in re.findall("`yakt ((?!partition reassign)[^`]+)`", text):
             line = re.sub("TOPIC:PARTITION|orders:0", partition, command).replace("ID", "13")
             found, end = await ask(node, line)
             assert (end.kind, bool(found)) == ("ok", True), line

@@ -73,6 +73,7 @@ def test_page_of_the_last_release(name: str, typist: Typist) -> None:
         today = iter(step.text for step in steps_of(page.read_text(encoding="utf-8")))
         if all(step.text in today for step in steps):
             return
+    steps = [attrs.evolve(step, in_pipe=True) for step in steps]
     type_all([step if step.needs_what_is_shown else attrs.evolve(step, shown=()) for step in steps], typist)
 
 

@@ -45,3 +45,18 @@ def test_the_guide_to_the_code_names_what_is_there() -> None:
     names = re.findall(r"`([a-z_]+/[a-z_/]*(?:\.py)?)`", (ROOT / "yakt" / "README.md").read_text(encoding="utf-8"))
     assert len(names) > 30
     assert [name for name in names if not (ROOT / "yakt" / name).exists() and not (ROOT / name).exists()] == []
+
+
+OLD_RELEASE = r"(?<![\d.])0\.[0-3]\.\d+(?!\.?\d)|(?:[Rr]elease|YAKt) 0\.[0-3]\b(?! ?(?:m?s|to)\b)"
+COMMIT = r"(?<![\w-])(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,40}(?![\w-])"
+HISTORY = re.compile(f"{OLD_RELEASE}|{COMMIT}")
+
+
+@pytest.mark.parametrize("page", sorted((ROOT / "docs").glob("*.md")), ids=lambda page: page.name)
+def test_the_manual_names_no_commit_and_no_release_before_0_4_0(page: Path) -> None:
+    assert HISTORY.findall(page.read_text(encoding="utf-8")) == [], "notes on old releases belong in the changelog"
+
+
+def test_commits_and_old_releases_are_told_from_other_numbers() -> None:
+    text = "Since 0.3.0. In release 0.2, at `02bb32f6`; 0.4.0, 127.0.0.1, 0.0.0.0, 0.3 s, 86400000, defaced"
+    assert HISTORY.findall(text) == ["0.3.0", "release 0.2", "02bb32f6"]

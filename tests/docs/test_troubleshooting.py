@@ -3,9 +3,8 @@
 import re
 from pathlib import Path
 
-import pytest
-
 from yakt import cli
+from yakt.client.translation import translate_line
 from yakt.line.grammar import usage_fault
 from yakt.metadata.reasons import ReasonCode
 
@@ -30,10 +29,14 @@ def entries(heading):
     return [[cell.strip() for cell in row.strip("|").split("|")] for table in tables for row in table.splitlines()]
 
 
-@pytest.mark.parametrize(("heading", "names"), [("code", list(ReasonCode)), ("alert", ALERTS)])
-def test_each_has_one_entry_that_says_what_it_means_and_what_to_do(heading, names):
-    found = entries(heading)
-    assert sorted(name for name, _, _ in found) == sorted(f"`{name}`" for name in names)
+def test_each_alert_leads_to_one_section():
+    rows = re.findall(r"^\| (`Yakt.*`) \| \[", PAGE, re.MULTILINE)
+    assert sorted(re.findall(r"Yakt\w+", "".join(rows))) == sorted(ALERTS)
+
+
+def test_each_code_has_one_entry_that_says_what_it_means_and_what_to_do():
+    found = entries("code")
+    assert sorted(name for name, _, _ in found) == sorted(f"`{name}`" for name in ReasonCode)
     assert [name for name, meaning, advice in found if not meaning.endswith((".", ".**")) or "`" not in advice] == []
 
 
@@ -47,12 +50,12 @@ def test_released_codes_stay():
 
 
 def test_the_commands_can_be_typed():
-    commands = {command.replace("id=N", "id=1") for command in re.findall(r"`yakt ([^`]+)`", PAGE)}
+    commands = {command.replace("--id N", "--id 1") for command in re.findall(r"`yakt ([^`]+)`", PAGE)}
     commands = {command.replace("password=", "password=typed") for command in commands}  # which `yakt` asks for
     assert len(commands) > 30
     for command in sorted(commands):
         words = command.split()
         if words[0] not in cli.SUBCOMMANDS or cli.is_for_server(words):
-            assert usage_fault(command.removesuffix(" --server HOST:PORT")) is None
+            assert usage_fault(translate_line(re.sub(r" --(bootstrap-)?server HOST:PORT", "", command))) is None
         elif len(words) > 2 or words[-1].isupper():  # otherwise the text only names the command
             cli.load_subcommand(words[0], cli.SUBCOMMANDS[words[0]])[1].parse_args(words[1:])

@@ -12,7 +12,7 @@ In a block marked `console`:
 - A command whose comment says `after Ctrl-C in the terminal of TEXT` is typed when all commands that have TEXT in them,
   and still ran, have been ended in this way.
 - A command whose comment says `stop the previous cluster first` is typed when every `yakt dev` has been ended.
-- A command whose comment says `at a terminal` prints to a terminal. The others that end by themselves print to a pipe.
+- A `tools/yakt` command whose output is shown prints to a terminal. The others that end by themselves print to a pipe.
 - `export` holds for all commands after it.
 - A line that begins with `> ` is typed in the terminal of the command that was started last and still runs.
 - Below `$ nc HOST PORT` stands a conversation: lines that are no replies are typed.
@@ -42,6 +42,8 @@ _VARIES = re.compile(
     re.VERBOSE,
 )
 _ANY = {"id": r"[\w-]{22}", "offset": "[0-9]+", "time": "[0-9][0-9T:. -]*?"}
+_ERASED = re.compile(r"^.*\r\x1b\[2?K", re.MULTILINE)
+"""A progress line that the command has erased again."""
 _ESCAPES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
 
 
@@ -52,6 +54,8 @@ class Step:
     text: str
     shown: Sequence[str]
     typed_at_last: bool = False
+    in_pipe: bool = False
+    """Whether to run it as a script would, even if its output is shown."""
 
     @property
     def stays(self) -> bool:
@@ -145,8 +149,6 @@ class Typist:
             self._export(step.text)
         elif re.match(r"nc [^|]*$", step.text) and "-N" not in step.text:
             self._converse(step)
-        elif step.shown and "at a terminal" in step.text:
-            self._run_at_terminal(step)
         else:
             self._run(step)
 
@@ -202,21 +204,24 @@ class Typist:
         )  # fmt: skip
         self._environment = dict(item.split("=", 1) for item in done.stdout.split("\0") if item)
 
-    def _run_at_terminal(self, step: Step) -> None:
-        with self._open(f"export TERM=xterm; {step.text}") as terminal:
+    def _run_at_terminal(self, step: Step) -> tuple[int, str]:
+        with self._open(f"set -o pipefail; export TERM=xterm; {step.text}") as terminal:
             printed = terminal.read()
-            status = terminal.wait()
-        assert (found := differences(step.shown, printed)) is None, f"{step.text}: {found}"
-        assert status == 0, f"{step.text}: exit status {status}\n{printed}"
+            return terminal.wait(), _ESCAPES.sub("", _ERASED.sub("", printed))
 
-    def _run(self, step: Step) -> None:
+    def _run_in_pipe(self, step: Step) -> tuple[int, str]:
         done = subprocess.run(
             ["bash", "-o", "pipefail", "-c", step.text],
             cwd=self._directory, env=self._environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, text=True, errors="replace", timeout=COMMAND_S, check=False,
         )  # fmt: skip
-        assert (found := differences(step.shown, done.stdout)) is None, f"{step.text}: {found}"
+        return done.returncode, done.stdout
+
+    def _run(self, step: Step) -> None:
+        at_terminal = step.shown and "tools/yakt " in step.text and not step.in_pipe
+        exit_status, printed = self._run_at_terminal(step) if at_terminal else self._run_in_pipe(step)
+        assert (found := differences(step.shown, printed)) is None, f"{step.text}: {found}"
         status = int(said[1]) if (said := _STATUS.search(step.text)) else 0
-        assert done.returncode == status, f"{step.text}: exit status {done.returncode}\n{done.stdout}"
+        assert exit_status == status, f"{step.text}: exit status {exit_status}\n{printed}"
         if not step.text.startswith("until ") and not any(line.startswith("ERR ") for line in step.shown):
-            assert not re.search(r"^ERR ", done.stdout, re.MULTILINE), f"{step.text}:\n{done.stdout}"
+            assert not re.search(r"^ERR ", printed, re.MULTILINE), f"{step.text}:\n{printed}"

@@ -33,7 +33,7 @@ def test_the_tests_in_the_manual_pass_side_by_side(tmp_path: Path) -> None:
         YAKT_USER="somebody-of-another-cluster",
         YAKT_CA="/of/another/cluster.pem",
     )
-    assert "6 passed" in printed, printed
+    assert "7 passed" in printed, printed
     assert list((tmp_path / "tmp").glob("yakt*")) == []
 
 

@@ -6,7 +6,6 @@
 import re
 import shutil
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
@@ -15,7 +14,6 @@ from tests.lab.broker.acl_scenarios import SCENARIOS
 from tests.lab.broker.confluent import write
 from tests.lab.broker.records import encoded
 from tests.lab.broker.wire import WAIT_S, Wire
-from tests.testing.child_pytest import run_pytest
 from yakt.kafka import apis as forwarded
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import cluster as cluster_wire
@@ -72,12 +70,6 @@ def _create(wire: Wire, name: str, *configs: topics.CreatableTopicConfig) -> int
 @pytest.mark.slow
 @pytest.mark.processes
 class TestClusters:
-    def test_the_example_in_the_manual(self, tmp_path: Path) -> None:
-        page = (Path(__file__).parents[3] / "docs" / "testing-acls.md").read_text()
-        (tmp_path / "test_copied.py").write_text(re.search(r"^```python\n(.*?)^```$", page, re.M | re.S)[1])
-        printed = run_pytest(tmp_path)
-        assert "1 passed" in printed, printed
-
     def test_without_an_authorizer_nothing_is_denied_and_the_log_says_so_once(self) -> None:
         with KafkaCluster(1, timeout=WAIT_S) as cluster, Wire(cluster.address(11)) as wire:
             assert NOT_ENFORCED not in cluster.logs()
