@@ -5,8 +5,9 @@ The outcome for each partition comes from the function that the controller uses 
 module does the same, in order of id. Partitions are independent of each other. One pass over them can therefore
 evaluate any number of outages, without changing the state.
 
-`safe=true` is a promise, so it is given only with a complete state, a quorum that is known to survive, and a known
-min ISR wherever that matters.
+Operators stop brokers when they see `safe=true`. An outage is therefore reported as safe only if the metadata is
+complete, the quorum is known to survive, and min.insync.replicas is known for each partition whose outcome depends
+on it.
 """
 
 from bisect import bisect_right
@@ -37,10 +38,10 @@ from yakt.queries.quorum_outlook import Outlook
 Question: TypeAlias = WhatIfDown | WhatIfEach
 Effect: TypeAlias = Literal["offline", "unclean", "below_min_isr"]
 EFFECTS: tuple[Effect, ...] = ("offline", "unclean", "below_min_isr")
-"""Ordered from worst to least harmful."""
+"""The effects that an outage can have on a partition, ordered from most to least harmful."""
 _RANKS = {effect: rank for rank, effect in enumerate((*EFFECTS, None))}
 _LEVEL_OF_3_7, _LEVEL_OF_4_1 = 19, 27
-"""The highest metadata.version that these releases of Kafka support."""
+"""The highest metadata.version levels that Kafka 3.7 and Kafka 4.1 support."""
 UNKNOWN_MIN_ISR = (
     "whether enough replicas stay in sync depends on min.insync.replicas in the brokers' "
     "server.properties, which the metadata log does not include: give it as min-isr=, which is 1 if the "
@@ -72,7 +73,9 @@ class Outage:
         self.name = name
         self.effects = Counter[Effect]()
         self.moved = 0
+        """The number of partitions whose leadership moves to another broker."""
         self.left_out = 0
+        """The number of harmed partitions that the command's options exclude from `effects`."""
         self.at_risk = 0
         """The number of partitions that are unaffected with the assumed min ISR, but would be affected with a higher
         one.
@@ -94,7 +97,7 @@ class Forecast:
         self.harms: list[Harm] = []
         """The affected partitions, sorted by topic and number. WHATIF EACH only counts, and leaves this empty."""
         self.left_out = 0
-        """The number of partitions that an outage would affect, but that the question excludes."""
+        """The number of partitions that an outage would harm, but that the command's options exclude."""
         self.left_out_topics: set[str] = set()
         self.assumed_min_isr: int | None = None
         self.assumed_release: str | None = None
@@ -114,29 +117,33 @@ class Forecast:
         outage_of = {broker_id: outage for outage in self.outages for broker_id in outage.brokers}
         fencings = [_Fencing(state, settings, self.outages, completion) for completion in completions]
         minimums = Minimums(state, self._question.min_isr or settings.min_insync_replicas)
-        left = PIECE
+        until_yield = PIECE
         for name in topics:
             topic = state.topics.get(name)
             assert topic is not None
             for row in state.partitions_of(topic):
                 if row.leader != NO_LEADER:
-                    is_left_out = False
+                    is_excluded = False
                     for outage in {outage_of[member] for member in row.isr if member in outage_of}:
-                        away = [member for member in row.replicas if outage_of.get(member) is outage]
-                        after = self._worst(row, away, fencings, minimums)
-                        is_left_out |= self._note(outage, row, after, len(away), minimums)
-                    self.left_out += is_left_out
-                left -= 1
-                if not left:
-                    left = PIECE
+                        down = [member for member in row.replicas if outage_of.get(member) is outage]
+                        after = self._worst_outcome(row, down, fencings, minimums)
+                        is_excluded |= self._count_effect(outage, row, after, len(down), minimums)
+                    self.left_out += is_excluded
+                until_yield -= 1
+                if not until_yield:
+                    until_yield = PIECE
                     yield
 
-    def _worst(
-        self, row: PartitionRow, away: Sequence[int], fencings: Sequence["_Fencing"], minimums: Minimums
+    def _worst_outcome(
+        self, row: PartitionRow, down: Sequence[int], fencings: Sequence["_Fencing"], minimums: Minimums
     ) -> PartitionRow:
+        """The worst state in which the partition can end up, under any of the rules for completing a reassignment.
+
+        If the rules give different states, `assumed_release` is set to the Kafka release whose rule was chosen.
+        """
         if len(fencings) == 1 or not (row.adding or row.removing):
-            return fencings[0].after(row, away)
-        outcomes = {fencing.completion: fencing.after(row, away) for fencing in fencings}
+            return fencings[0].after(row, down)
+        outcomes = {fencing.completion: fencing.after(row, down) for fencing in fencings}
         ranks = {
             rule: (_RANKS[_effect(row, after, minimums.of(after))], not self._is_at_risk(after, minimums))
             for rule, after in outcomes.items()
@@ -147,19 +154,30 @@ class Forecast:
         return outcomes[worst]
 
     def _is_at_risk(self, after: PartitionRow, minimums: Minimums) -> bool:
-        """Whether accepting writes depends on the brokers' own min.insync.replicas, which the question does
-        not give.
+        """Whether the partition might reject `acks=all` writes because of a setting in the brokers' properties files.
+
+        That is the case if some replicas are out of sync after the outage, and neither the metadata log nor the
+        command's `min-isr=` specifies min.insync.replicas.
         """
         is_given = self._question.min_isr is not None
         return not is_given and len(after.isr) < len(after.replicas) and minimums.in_log(after) is None
 
-    def _is_left_out(self, before: PartitionRow, away: int, min_isr: int) -> bool:
-        # If a replica is out of sync, the harm is not unavoidable: the operator can wait until it has caught up.
-        is_unavoidable = away == 1 and len(before.isr) == len(before.replicas) == min_isr
+    def _is_excluded(self, before: PartitionRow, down: int, min_isr: int) -> bool:
+        """Whether the command's options exclude this partition, by its topic or because the harm is unavoidable.
+
+        Harm is unavoidable if the partition needs all its replicas to reach its min ISR, all are in sync, and only one
+        of them goes down. If a replica is out of sync, the operator can reduce the harm by waiting for it to catch up.
+        """
+        is_unavoidable = down == 1 and len(before.isr) == len(before.replicas) == min_isr
         return before.topic in self._excepted or (is_unavoidable and self._question.except_unavoidable)
 
-    def _note(self, outage: Outage, before: PartitionRow, after: PartitionRow, away: int, minimums: Minimums) -> bool:
-        """Count the effect on a partition that loses `away` replicas in the outage. Returns True if it is excluded."""
+    def _count_effect(
+        self, outage: Outage, before: PartitionRow, after: PartitionRow, down: int, minimums: Minimums
+    ) -> bool:
+        """Add the effect on one partition to the totals of the outage, in which the partition loses `down` replicas.
+
+        Returns True if the partition is harmed, but the command's options exclude it from the verdict.
+        """
         min_isr = minimums.in_log(after)
         if min_isr is None:
             min_isr = self.assumed_min_isr = minimums.fallback
@@ -167,10 +185,10 @@ class Forecast:
         outage.moved += after.leader not in (before.leader, NO_LEADER)
         effect = _effect(before, after, min_isr)
         if effect is None:
-            if self._is_at_risk(after, minimums) and not self._is_left_out(before, away, len(after.replicas)):
+            if self._is_at_risk(after, minimums) and not self._is_excluded(before, down, len(after.replicas)):
                 outage.at_risk += 1
             return False
-        if self._is_left_out(before, away, min_isr):
+        if self._is_excluded(before, down, min_isr):
             outage.left_out += 1
             self.left_out_topics.add(before.topic)
             return True
@@ -189,15 +207,15 @@ class _Fencing:
         self.completion = completion
         self._shared = SharedValues()
         self._removals = {
-            one: broker_removal(state, settings, one, fenced_before=outage.brokers[:place], completion=completion)
+            one: broker_removal(state, settings, one, fenced_before=outage.brokers[:index], completion=completion)
             for outage in outages
-            for place, one in enumerate(outage.brokers)
+            for index, one in enumerate(outage.brokers)
         }
 
-    def after(self, row: PartitionRow, away: Iterable[int]) -> PartitionRow:
-        """The state of the partition after the brokers in `away` have been fenced."""
+    def after(self, row: PartitionRow, down: Iterable[int]) -> PartitionRow:
+        """The state of the partition after the brokers in `down` have been fenced."""
         self._shared.trim()
-        for broker_id in sorted(away):
+        for broker_id in sorted(down):
             if broker_id in row.isr and (change := self._removals[broker_id](row)) is not None:
                 row = changed_partition(self._shared, row, change, row.offset)
         return row
@@ -239,18 +257,18 @@ def completions_of(state: State, voters: Collection[int]) -> tuple[Completion, .
 def _effect(before: PartitionRow, after: PartitionRow, min_isr: int) -> Effect | None:
     if after.leader == NO_LEADER:
         return "offline"
-    was_complete = after.leader in before.isr or after.leader in before.elr
-    if not was_complete or (after.recovery == RECOVERING and before.recovery != RECOVERING):
+    has_all_records = after.leader in before.isr or after.leader in before.elr
+    if not has_all_records or (after.recovery == RECOVERING and before.recovery != RECOVERING):
         return "unclean"
     return "below_min_isr" if len(after.isr) < min_isr else None
 
 
-# --- which brokers ----------------------------------------------------------------------------------------------------
+# --- selecting brokers ------------------------------------------------------------------------------------------------
 
 
 def _outages(state: State, question: Question) -> list[Outage]:
     if isinstance(question, WhatIfDown):
-        return [Outage(_selected(state, question))]
+        return [Outage(_selected_brokers(state, question))]
     if question.unit == "broker":
         if not state.broker_ids():
             message = f"no broker is registered at offset {state.end_offset}, so there is nothing to evaluate"
@@ -263,7 +281,7 @@ def _outages(state: State, question: Question) -> list[Outage]:
     return [Outage(racks[name], name) for name in sorted(racks)]
 
 
-def _selected(state: State, question: WhatIfDown) -> set[int]:
+def _selected_brokers(state: State, question: WhatIfDown) -> set[int]:
     try:
         selected = {find_broker(state, broker_id).id for broker_id in question.brokers}
     except RefusedError as refusal:
@@ -294,11 +312,11 @@ def _racks(state: State) -> dict[str, list[int]]:
 
 
 class Circumstances(msgspec.Struct, frozen=True):
-    """The inputs of a verdict other than the forecast.
+    """The facts, apart from the forecast, that determine whether an outage is safe.
 
     `skipped` counts the records that could not be replayed. `doubts` are other reasons why the state may differ from
-    the cluster's. If there is either, no outage is safe. `knows_min_isr` is true if the min.insync.replicas in the
-    brokers' properties files is known, and false if Kafka's default was assumed.
+    the cluster's. If a record was skipped or there is any doubt, no outage is safe. `knows_min_isr` is true if the
+    min.insync.replicas in the brokers' properties files is known, and false if Kafka's default was assumed.
     """
 
     offset: int
@@ -329,25 +347,25 @@ def answer(forecast: Forecast, question: Question, known: Circumstances, viewer:
     keyed = list(islice(found, question.limit + 1))
     rows = [row for _, row in keyed[: question.limit]]
     pairs |= {"assumed_min_isr": forecast.assumed_min_isr, "count": len(rows), "offset": known.offset}
-    if _leaves_out(question):
+    if _has_exclusions(question):
         pairs |= {"left_out": forecast.left_out, "left_out_topics": len(forecast.left_out_topics)}
     reasons = [*known.doubts, *(reason for one in forecast.outages for reason in known.quorum.reasons(one.brokers))]
     if at_risk := sum(map(known.at_risk, forecast.outages)):
         reasons.append(UNKNOWN_MIN_ISR)
-    seldom: Pairs = {
+    optional: Pairs = {
         "at_risk": at_risk,
         "assumed_release": forecast.assumed_release,
         "assumed_voters": list(known.quorum.voters) if known.quorum.is_assumed else None,
         "skipped": known.skipped,
         "reasons": list(dict.fromkeys(reasons)),
     }
-    pairs |= {key: value for key, value in seldom.items() if value}
+    pairs |= {key: value for key, value in optional.items() if value}
     if len(keyed) > len(rows):
         pairs["next"] = keyed[-2][0]
     return Answer(pairs, rows)
 
 
-def _leaves_out(question: Question) -> bool:
+def _has_exclusions(question: Question) -> bool:
     return bool(question.except_topics) or question.except_unavoidable
 
 
@@ -368,14 +386,14 @@ def _verdict(outage: Outage, known: Circumstances) -> Pairs:
 
 def _partition_rows(harms: Sequence[Harm], after: str | None, viewer: Viewer) -> Iterator[tuple[str, Row]]:
     key = partition_key(after)
-    place = 0 if key is None else bisect_right(harms, key, key=lambda harm: (harm.topic, harm.partition))
-    while place < len(harms):
-        harm = harms[place]
+    index = 0 if key is None else bisect_right(harms, key, key=lambda harm: (harm.topic, harm.partition))
+    while index < len(harms):
+        harm = harms[index]
         if viewer.sees_topic(harm.topic):
             yield f"{harm.topic}:{harm.partition}", Row("partition", msgspec.structs.asdict(harm))
-            place += 1
+            index += 1
         else:
-            place = bisect_right(harms, harm.topic, place, key=lambda harm: harm.topic)
+            index = bisect_right(harms, harm.topic, index, key=lambda harm: harm.topic)
 
 
 def _outage_rows(outages: Sequence[Outage], question: WhatIfEach, known: Circumstances) -> Iterator[tuple[str, Row]]:
@@ -386,6 +404,6 @@ def _outage_rows(outages: Sequence[Outage], question: WhatIfEach, known: Circums
         start = bisect_right(outages, after, key=lambda outage: outage.name)
     for outage in outages[start:]:
         pairs: Pairs = {"name" if is_rack else "id": outage.name, **_verdict(outage, known)}
-        if _leaves_out(question):
+        if _has_exclusions(question):
             pairs["left_out"] = outage.left_out
         yield str(outage.name), Row(question.unit, pairs)

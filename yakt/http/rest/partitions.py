@@ -1,4 +1,8 @@
-"""Partitions: create, list, show and delete them, and add or remove their replicas."""
+"""The REST handlers that create, list, show and delete partitions, and add or remove their replicas.
+
+The handlers receive values from the URL path that have not been validated yet: `given` is the name or UUID of the
+topic, and `number` is the partition number. Each is None for a route whose path does not include it.
+"""
 
 from collections.abc import Sequence
 
@@ -14,12 +18,13 @@ from yakt.metadata.commands import CreatePartition, DeletePartition, ReassignPar
 from yakt.metadata.queries import FindTopicsWith, ListPartitions, ShowTopic
 
 REASSIGNMENT_TRIES = 8
-"""The maximum number of attempts to change the replicas while other writes to the topic conflict."""
+"""The maximum number of attempts to change a partition's replicas when concurrent writes to the topic cause conflicts.
+"""
 _TOPIC_FIELDS = ("topicUUID", "topicName", "topic_name", "topic")
 
 
 async def create(request: ApiRequest, given: str | None, fields: Fields) -> RouteReply:
-    """Create a topic's next partition, or one that was deleted. `given` None: the body names the topic."""
+    """Add a partition to a topic, or recreate a deleted one. If the path has no topic, the body must name it."""
     name = await find_topic(request, given if given is not None else fields.required_text(*_TOPIC_FIELDS))
     replicas, isr, leader = fields.items("replicas"), fields.items("ISR"), fields.get("leader")
     command = CreatePartition(
@@ -37,9 +42,9 @@ async def create(request: ApiRequest, given: str | None, fields: Fields) -> Rout
 
 
 async def list_all(request: ApiRequest, given: str | None = None) -> RouteReply:
-    """The partitions of all topics, or of the one given in the path, in `topicUUID=` or in `topic=`.
+    """List the partitions of all topics, or of the topic that the path, `topicUUID=` or `topic=` names.
 
-    With `partitionId=` that partition alone.
+    If the query includes `partitionId=`, the reply is that single partition instead of a list.
     """
     topic = given or request.take_parameter("topicUUID") or request.take_parameter("topic")
     number = request.take_parameter("partitionId")
@@ -53,17 +58,17 @@ async def list_all(request: ApiRequest, given: str | None = None) -> RouteReply:
 
 
 async def show(request: ApiRequest, given: str, number: object) -> RouteReply:
-    """One partition."""
+    """Return one partition. Raises RefusedError if the topic or the partition does not exist."""
     name = await find_topic(request, given)
     partition = _read_partition_id(number)
-    answer = await request.run(_query_of(name, partition))
-    return await record_reply(request, _only(answer, name, partition))
+    answer = await request.run(_partition_query(name, partition))
+    return await record_reply(request, _require_partition(answer, name, partition))
 
 
 async def delete(request: ApiRequest, given: str | None, number: object) -> RouteReply:
-    """Take a partition's replicas and leader away, which removes it from all lists.
+    """Delete a partition by removing its replicas and its leader. Lists omit a partition that has no replicas.
 
-    `given` and `number` None: the query parameters name the topic and the partition.
+    If the path does not name the topic and the partition, the query parameters must name them.
     """
     topic = given or request.take_parameter("topicUUID") or request.take_parameter("topic")
     if topic is None:
@@ -79,21 +84,22 @@ async def delete(request: ApiRequest, given: str | None, number: object) -> Rout
 
 
 async def add_replica(request: ApiRequest, given: str, number: object, broker: object) -> RouteReply:
-    """Add a broker to the replicas. It is in `addingReplicas` until the leader has taken it into the ISR."""
+    """Add a replica on a broker. The broker is listed in `addingReplicas` until the leader has added it to the ISR."""
     broker_id = await find_broker(request, broker)
     return await _reassign(request, await find_topic(request, given), _read_partition_id(number), add=broker_id)
 
 
 async def remove_replica(request: ApiRequest, given: str, number: object, broker: object) -> RouteReply:
-    """Remove a broker from the replicas. 404 if it is none of them."""
+    """Remove a broker's replica. The status is 404 if the broker has no replica of this partition."""
     broker_id = await find_broker(request, broker, with_closed=True)
     return await _reassign(request, await find_topic(request, given), _read_partition_id(number), remove=broker_id)
 
 
 async def change_replicas(request: ApiRequest, fields: Fields, key: str) -> RouteReply:
-    """Add the one broker in `addingReplicas`, or remove the one in `removingReplicas`; `key` says which field it is.
+    """Add or remove the replica of a single broker, which the request body names.
 
-    The body may leave out the topic if only one topic that the client may see has a partition of that number.
+    `key` is the field that contains the broker: `addingReplicas` or `removingReplicas`. The body may omit the topic if
+    exactly one of the topics that the client may see has a partition with this number.
     """
     partition = fields.required_number("partitionId")
     brokers = fields.items(key)
@@ -105,13 +111,14 @@ async def change_replicas(request: ApiRequest, fields: Fields, key: str) -> Rout
 
 
 async def _only_topic_with(request: ApiRequest, partition: int) -> str:
+    """Find the topic that has a partition with this number. Raises RefusedError unless there is exactly one."""
     await request.wait_until_current()
     found = (await request.look_up(FindTopicsWith(partition))).pairs["topics"]
     assert isinstance(found, list)
     if len(found) == 1:
         return str(found[0])
     if not found:
-        raise _no_partition("?", partition)
+        raise _unknown_partition("?", partition)
     raise RefusedError(
         "BAD_ARGUMENT",
         f"{len(found)} topics have a partition {partition}: name the topic in topicUUID",
@@ -122,13 +129,17 @@ async def _only_topic_with(request: ApiRequest, partition: int) -> str:
 async def _reassign(
     request: ApiRequest, name: str, partition: int, *, add: int | None = None, remove: int | None = None
 ) -> RouteReply:
-    """Read the replicas, and write the changed ones unless the topic has changed since (`if-offset`); then try again.
+    """Reassign a partition to its current replicas, with the broker `add` added or the broker `remove` removed.
 
-    A client that sends `if-offset` itself wants no second try.
+    A reassignment replaces the whole list of replicas, so this function must read the list first. To avoid overwriting
+    a concurrent change, the write carries the offset of that read as `if-offset`. If the topic has changed in between,
+    the write fails with CONFLICT, and both steps are repeated, for at most `REASSIGNMENT_TRIES` attempts.
+
+    If the client has supplied its own `if-offset`, a conflict is returned to the client without a retry.
     """
     has_own_offset = "if-offset" in request.parameters
     for tries_left in reversed(range(REASSIGNMENT_TRIES)):
-        answer = _only(await request.run_related(_query_of(name, partition)), name, partition)
+        answer = _require_partition(await request.run_related(_partition_query(name, partition)), name, partition)
         row = answer.rows[0]
         replicas, removing = _broker_ids(row, "replicas"), _broker_ids(row, "removing")
         target = [one for one in replicas if one not in removing and one != remove]
@@ -155,25 +166,29 @@ async def _reassign(
 
 
 async def _read_back(request: ApiRequest, name: str, partition: int, written: Answer, status: int) -> RouteReply:
-    """The partition after the write whose answer is `written`. Waits until this node has applied that."""
+    """Wait until this node has applied a write, and reply with the partition. `written` is the result of that write."""
     offset = integer_of(written.pairs, "offset")
-    answer = await request.run_related(_query_of(name, partition), min_offset=offset)
-    return await record_reply(request, _only(answer, name, partition), status)
+    answer = await request.run_related(_partition_query(name, partition), min_offset=offset)
+    return await record_reply(request, _require_partition(answer, name, partition), status)
 
 
-def _query_of(name: str, partition: int) -> ShowTopic:
-    """The page of the topic that starts with this partition and ends there."""
+def _partition_query(name: str, partition: int) -> ShowTopic:
+    """Build a query for a single partition: a page of one row that starts after the preceding partition number."""
     return ShowTopic(name, limit=1, after=str(partition - 1), full=True)
 
 
-def _only(answer: Answer, name: str, partition: int) -> Answer:
-    """The answer to `_query_of`. Raises RefusedError (UNKNOWN_TOPIC_OR_PARTITION) if it has another partition."""
+def _require_partition(answer: Answer, name: str, partition: int) -> Answer:
+    """Return the answer to `_partition_query` after checking that it contains the requested partition.
+
+    If that partition does not exist, the page is empty or contains a later partition. In both cases, this function
+    raises RefusedError (UNKNOWN_TOPIC_OR_PARTITION).
+    """
     if not answer.rows or answer.rows[0].pairs["partition"] != partition:
-        raise _no_partition(name, partition)
+        raise _unknown_partition(name, partition)
     return answer
 
 
-def _no_partition(name: str, partition: int) -> RefusedError:
+def _unknown_partition(name: str, partition: int) -> RefusedError:
     return RefusedError(
         "UNKNOWN_TOPIC_OR_PARTITION",
         f"there is no partition {name}:{partition}",

@@ -1,8 +1,12 @@
-"""One consumer group under Kafka's classic protocol, with static members (KIP-345). Pure.
+"""The state machine of one consumer group under Kafka's classic protocol, with static members (KIP-345).
 
-A rebalance has two halves. In the first (PreparingRebalance) every member sends JoinGroup, and all are answered
-together. In the second (CompletingRebalance) every member sends SyncGroup, and all are answered when the leader's has
-brought the assignments. Such requests come with a function that takes their response, now or later, and exactly once.
+A rebalance has two phases. In the join phase (PreparingRebalance), every member sends JoinGroup, and the coordinator
+answers all these requests together. In the sync phase (CompletingRebalance), every member sends SyncGroup. The group
+leader's request contains the assignments, so the other requests wait until it has arrived.
+
+This module does no I/O and reads no clock. Because JoinGroup and SyncGroup may have to wait, the caller passes a
+callback, `respond`, with each of them. Unless the group raises RequestError, it calls `respond` exactly once, either
+immediately or during a later call.
 """
 
 import struct
@@ -20,14 +24,15 @@ from yakt.lab.broker.messages import groups as wire
 
 MEMBERS_MAX = 2000
 MEMBER_OVERHEAD = 1000
-"""Roughly the bytes that a member takes besides its texts, protocols and assignment."""
+"""The approximate memory use of a member in bytes, excluding its strings, protocols and assignment."""
 MEMBER_ID_REQUIRED_SINCE = 4
+"""The first version of JoinGroup in which a new dynamic member must obtain a member id before it joins (KIP-394)."""
 SKIP_ASSIGNMENT_SINCE = 9
-"""Versions of JoinGroup."""
+"""The first version of JoinGroup whose response can tell the leader not to compute assignments (KIP-814)."""
 
 
 class GroupState(Enum):
-    """The values are Kafka's names."""
+    """The state of a group. The values are the names that Kafka reports in DescribeGroups."""
 
     EMPTY = "Empty"
     PREPARING = "PreparingRebalance"
@@ -36,7 +41,7 @@ class GroupState(Enum):
 
 
 class Joiner(NamedTuple):
-    """Who sends a JoinGroup, and in which version. `new_id` becomes its member id if it has none."""
+    """The client that asks to join, and the version of its request. `new_id` becomes its member id if it has none."""
 
     client_id: str
     host: str
@@ -45,7 +50,11 @@ class Joiner(NamedTuple):
 
 
 class GroupRules(NamedTuple):
-    """The settings of the broker. After its first member has joined, a group waits `delay_ms` for more (KIP-134)."""
+    """The broker settings that apply to classic groups.
+
+    `session_ms` is the range of permitted session timeouts. `delay_ms` is the initial rebalance delay (KIP-134): the
+    time for which a previously empty group waits for more members before it completes the join phase.
+    """
 
     session_ms: range = range(6000, 1_800_001)
     members_max: int = MEMBERS_MAX
@@ -54,7 +63,11 @@ class GroupRules(NamedTuple):
 
 @attrs.define(eq=False)
 class Member:
-    """`request` is its last JoinGroup. `joining` and `syncing` take the response to a request that waits."""
+    """One member of a group.
+
+    `request` is the member's most recent JoinGroup request. `joining` and `syncing` are the response callbacks of its
+    unanswered JoinGroup and SyncGroup requests, or None if no such request is waiting.
+    """
 
     id: str
     joiner: Joiner
@@ -62,7 +75,7 @@ class Member:
     expires_at: float = inf
     assignment: bytes = b""
     has_synced: bool = False
-    """Whether it has sent a SyncGroup in this generation."""
+    """Whether the member has sent a SyncGroup request in the current generation."""
     joining: Callable[[wire.JoinGroupResponse], None] | None = None
     syncing: Callable[[wire.SyncGroupResponse], None] | None = None
 
@@ -77,15 +90,18 @@ class Member:
 
     @property
     def deadline(self) -> float:
-        """When its session ends. A member that waits for a response cannot send heartbeats, and need not."""
+        """The time at which the member's session expires.
+
+        A member cannot send heartbeats while it waits for a response, so its session does not expire during that time.
+        """
         return self.expires_at if self.joining is None and self.syncing is None else inf
 
     def renew(self, now: float) -> None:
-        """Begin its session anew."""
+        """Restart the member's session timeout."""
         self.expires_at = now + self.request.session_timeout_ms / 1000
 
     def refuse(self, now: float, code: ErrorCode) -> None:
-        """Answer the request that waits, if there is one, with an error."""
+        """Fail the member's unanswered JoinGroup or SyncGroup request, if there is one, with this error code."""
         joining, syncing, self.joining, self.syncing = self.joining, self.syncing, None, None
         if joining is not None:
             joining(refused_join(code, self.id))
@@ -96,12 +112,15 @@ class Member:
 
 
 def refused_join(code: ErrorCode, member_id: str) -> wire.JoinGroupResponse:
-    """The response to a JoinGroup that fails."""
+    """Build the error response to a JoinGroup request."""
     return wire.JoinGroupResponse(error_code=code, protocol_name="", member_id=member_id)
 
 
 class Group:
-    """A method that raises RequestError has changed nothing. Times are in seconds."""
+    """The members of a classic group and the progress of its rebalance.
+
+    A method that raises RequestError leaves the group unchanged. Times are in seconds.
+    """
 
     type = "classic"
 
@@ -113,26 +132,26 @@ class Group:
         self.leader = ""
         self.members: dict[str, Member] = {}
         self._pending: dict[str, float] = {}
-        """Member ids that were given out and not used yet, and when they expire (KIP-394)."""
-        self._half_ends_at = inf
-        """When the present half of a rebalance goes on without the members that are missing."""
+        """The expiry time of each member id that was issued to a client that has not joined with it yet (KIP-394)."""
+        self._phase_ends_at = inf
+        """The deadline of the current join or sync phase, after which the group stops waiting for missing members."""
         self._delay_ends_at = inf
-        """While the first members wait for more: until when."""
+        """The deadline of the initial rebalance delay, or infinity if no delay is in progress."""
 
     @property
     def state_name(self) -> str:
-        """Kafka's name of its state."""
+        """Kafka's name for the state of the group."""
         return self.state.value
 
     @property
     def deadline(self) -> float:
-        """When to call `expire`."""
+        """The time of the group's next timeout, at which the caller must call `expire`."""
         sessions = (one.deadline for one in self.members.values())
-        return min((self._half_ends_at, self._delay_ends_at, *self._pending.values(), *sessions))
+        return min((self._phase_ends_at, self._delay_ends_at, *self._pending.values(), *sessions))
 
     @property
     def size(self) -> int:
-        """Roughly the bytes that its members take."""
+        """The approximate memory use of the group's members, in bytes."""
         size = sum(MEMBER_OVERHEAD + len(member_id) for member_id in (*self.members, *self._pending))
         for member in self.members.values():
             size += len(member.assignment) + len(member.request.reason or "")
@@ -149,7 +168,12 @@ class Group:
         respond: Callable[[wire.JoinGroupResponse], None],
         rules: GroupRules,
     ) -> None:
-        """JoinGroup. Raises RequestError."""
+        """Handle a JoinGroup request. Raises RequestError.
+
+        A new member starts a rebalance, and gets its response when the join phase ends. A known member gets the current
+        generation immediately, unless `_needs_rebalance` is true for it. A static member that has restarted sends no
+        member id. It replaces the member with the same instance id, and inherits that member's assignment.
+        """
         if request.session_timeout_ms not in rules.session_ms:
             raise RequestError(ErrorCode.INVALID_SESSION_TIMEOUT)
         known = None
@@ -182,12 +206,15 @@ class Group:
         if known is None or self._needs_rebalance(known, member):
             self._rebalance(now)
             member.joining = respond
-            self._complete_join_if_all_came(now)
+            self._complete_join_if_ready(now)
         elif member.id != self.leader or former_leader == self.leader:
-            respond(self._joined(member))
-        elif joiner.version >= SKIP_ASSIGNMENT_SINCE:  # a static leader is back, and the assignments stay (KIP-814)
-            respond(self._joined(member, skip_assignment=True))
+            respond(self._join_response(member))
+        elif joiner.version >= SKIP_ASSIGNMENT_SINCE:
+            # The leader is a static member that has restarted. The current assignments remain valid (KIP-814).
+            respond(self._join_response(member, skip_assignment=True))
         else:
+            # Older versions have no such flag. The response names the leader's former member id instead, so that the
+            # client does not consider itself the leader, and computes no assignments.
             respond(wire.JoinGroupResponse(
                 0, 0, self.generation, self.protocol_type, self.protocol, former_leader, member_id=member.id
             ))  # fmt: skip
@@ -199,7 +226,11 @@ class Group:
         respond: Callable[[wire.SyncGroupResponse], None],
         cannot_store: ErrorCode | None = None,
     ) -> None:
-        """SyncGroup. Raises RequestError. With `cannot_store`, the leader's assignments fail with that error."""
+        """Handle a SyncGroup request. Raises RequestError.
+
+        The caller sets `cannot_store` to an error code if the coordinator could not store the assignments. The leader's
+        request then fails with that code, as do all waiting requests, and a new rebalance starts.
+        """
         member = self._current_member(request.member_id, request.group_instance_id, request.generation_id)
         if request.protocol_type not in (None, self.protocol_type) or request.protocol_name not in (
             None,
@@ -222,7 +253,7 @@ class Group:
             self.state = GroupState.STABLE
         if self.state is GroupState.STABLE:
             if all(one.has_synced for one in self.members.values()):
-                self._half_ends_at = inf
+                self._phase_ends_at = inf
             for one in self.members.values():
                 if one.syncing is not None:
                     one.syncing(wire.SyncGroupResponse(0, 0, self.protocol_type, self.protocol, one.assignment))
@@ -230,14 +261,14 @@ class Group:
                     one.renew(now)
 
     def heartbeat(self, now: float, request: wire.HeartbeatRequest) -> ErrorCode:
-        """Heartbeat; its error code tells the member whether to join again. Raises RequestError."""
+        """Renew a member's session. Returns REBALANCE_IN_PROGRESS if the member must rejoin. Raises RequestError."""
         self._current_member(request.member_id, request.group_instance_id, request.generation_id).renew(now)
         return ErrorCode.REBALANCE_IN_PROGRESS if self.state is GroupState.PREPARING else ErrorCode.NONE
 
     def leave(self, now: float, member_id: str, instance_id: str | None) -> None:
-        """LeaveGroup for one member. A static one may be named by its instance id alone. Raises RequestError."""
+        """Handle LeaveGroup for one member. The instance id alone identifies a static member. Raises RequestError."""
         if self._pending.pop(member_id, None) is not None:
-            self._complete_join_if_all_came(now)
+            self._complete_join_if_ready(now)
         else:
             static = None if member_id else self._static_member(instance_id)
             self._remove(now, [static or self._member(member_id, instance_id)])
@@ -245,7 +276,7 @@ class Group:
     def check_commit(
         self, now: float, member_id: str, instance_id: str | None, generation: int, *, is_transactional: bool
     ) -> None:
-        """Raise RequestError unless this member may commit offsets, by itself or in a transaction (KIP-447)."""
+        """Raise RequestError unless this member may commit offsets, either directly or in a transaction (KIP-447)."""
         member = self._current_member(member_id, instance_id, generation)
         if not is_transactional:
             if self.state is GroupState.COMPLETING:
@@ -253,7 +284,7 @@ class Group:
             member.renew(now)
 
     def is_subscribed(self, topic: str) -> bool:
-        """Whether a consumer of the group reads this topic. One whose subscription is malformed reads all."""
+        """Whether any member subscribes to this topic. A malformed subscription is assumed to include every topic."""
         try:
             return any(
                 topic.encode() in _subscription(metadata)
@@ -263,29 +294,33 @@ class Group:
         except struct.error:
             return True
 
-    # --- time, and the coordinator
+    # --- timeouts and coordinator changes
 
     def expire(self, now: float) -> None:
-        """Remove the members whose time is over."""
+        """Handle the timeouts that are due: of unused member ids, the initial delay, sessions and the current phase."""
         self._pending = {member_id: at for member_id, at in self._pending.items() if at > now}
         if self._delay_ends_at <= now:
             self._delay_ends_at = inf
         self._remove(now, [member for member in self.members.values() if member.deadline <= now])
-        if self._half_ends_at > now:
-            self._complete_join_if_all_came(now)
+        if self._phase_ends_at > now:
+            self._complete_join_if_ready(now)
         elif self.state is GroupState.PREPARING:
             self._complete_join(now)
         else:
-            self._half_ends_at = inf
+            self._phase_ends_at = inf
             self._remove(now, [member for member in self.members.values() if not member.has_synced])
 
     def change_coordinator(self, now: float) -> None:
-        """Send the requests that wait to the next coordinator, and give every member the time to find it."""
+        """Handle the group's move to another coordinator.
+
+        Waiting requests fail with NOT_COORDINATOR, so that the clients look up the new coordinator. The timeouts of the
+        sessions and of the current phase restart, to give the clients time for that.
+        """
         for member in self.members.values():
             member.refuse(now, ErrorCode.NOT_COORDINATOR)
             member.renew(now)
-        if self._half_ends_at < inf:
-            self._begin_half(now, self.state)
+        if self._phase_ends_at < inf:
+            self._begin_phase(now, self.state)
 
     # --- members
 
@@ -314,10 +349,13 @@ class Group:
             del self.members[member.id]
         if members:
             self._rebalance(now)
-            self._complete_join_if_all_came(now)
+            self._complete_join_if_ready(now)
 
     def _check_protocols(self, request: wire.JoinGroupRequest) -> None:
-        """All members must have a protocol in common. What this one has offered before counts too, as in Kafka."""
+        """Raise RequestError unless the request has the group's protocol type and a protocol that all members support.
+
+        As in Kafka, a member that rejoins is also compared with its own previous request.
+        """
         common = {protocol.name for protocol in request.protocols}.intersection(
             *(member.protocols for member in self.members.values())
         )
@@ -325,7 +363,7 @@ class Group:
             raise RequestError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
     def _choose_protocol(self) -> str:
-        """Each member votes for the first of its protocols that all have."""
+        """Choose among the protocols that all members support. Each member votes for the one that it prefers."""
         offers = [member.protocols for member in self.members.values()]
         common = set(offers[0]).intersection(*offers)
         return Counter(next(name for name in offer if name in common) for offer in offers).most_common(1)[0][0]
@@ -333,59 +371,65 @@ class Group:
     # --- rebalances
 
     def _needs_rebalance(self, before: Member, member: Member) -> bool:
-        """Whether a member that joins again makes all others do so."""
+        """Whether a rejoining member has to go through a rebalance. `before` is its state before it rejoined."""
         if self.state is GroupState.PREPARING:
             return True
-        if member.id != before.id:  # a static member has restarted; the leader may be assigning to its former id
+        if member.id != before.id:
+            # A static member has restarted. In the sync phase, the leader may be assigning partitions to its former id.
             return self.state is GroupState.COMPLETING or self._choose_protocol() != self.protocol
         if member.request.protocols != before.request.protocols:
             return True
         return self.state is GroupState.STABLE and member.id == self.leader
 
-    def _begin_half(self, now: float, state: GroupState) -> None:
+    def _begin_phase(self, now: float, state: GroupState) -> None:
         requests = [member.request for member in self.members.values()]
-        # JoinGroup 0 has no rebalance timeout.
+        # Version 0 of JoinGroup has no rebalance timeout, so the session timeout is used instead.
         timeouts = [
             one.session_timeout_ms if one.rebalance_timeout_ms < 0 else one.rebalance_timeout_ms for one in requests
         ]
-        self.state, self._half_ends_at = state, now + max((100, *timeouts)) / 1000
+        self.state, self._phase_ends_at = state, now + max((100, *timeouts)) / 1000
 
     def _rebalance(self, now: float) -> None:
         if self.state is not GroupState.PREPARING:
             for member in self.members.values():
                 member.refuse(now, ErrorCode.REBALANCE_IN_PROGRESS)
-            self._begin_half(now, GroupState.PREPARING)
+            self._begin_phase(now, GroupState.PREPARING)
 
-    def _complete_join_if_all_came(self, now: float) -> None:
-        is_awaited = bool(self._pending) or any(member.joining is None for member in self.members.values())
-        is_awaited |= self._delay_ends_at < inf
-        if self.state is GroupState.PREPARING and not (is_awaited and self.members):
+    def _complete_join_if_ready(self, now: float) -> None:
+        must_wait = bool(self._pending) or any(member.joining is None for member in self.members.values())
+        must_wait |= self._delay_ends_at < inf
+        if self.state is GroupState.PREPARING and not (must_wait and self.members):
             self._complete_join(now)
 
     def _complete_join(self, now: float) -> None:
-        """Begin the next generation. A static member that is missing stays, until its SyncGroup is overdue too."""
+        """End the join phase, and start the sync phase of the next generation.
+
+        Dynamic members that have not rejoined are removed. A static member that has not rejoined is removed only when
+        its session or the sync phase times out. If only such members remain, none of them can be the leader, so the
+        join phase starts again.
+        """
         self._delay_ends_at = inf
         self.members = {
             member.id: member for member in self.members.values() if member.joining or member.instance_id is not None
         }
-        came = [member.id for member in self.members.values() if member.joining]
-        if self.members and not came:
-            self._begin_half(now, GroupState.PREPARING)
+        joined = [member.id for member in self.members.values() if member.joining]
+        if self.members and not joined:
+            self._begin_phase(now, GroupState.PREPARING)
             return
         self.generation += 1
         if not self.members:
-            self.state, self._half_ends_at, self.protocol, self.leader = GroupState.EMPTY, inf, "", ""
+            self.state, self._phase_ends_at, self.protocol, self.leader = GroupState.EMPTY, inf, "", ""
             return
         self.protocol = self._choose_protocol()
-        self.leader = self.leader if self.leader in came else came[0]
-        self._begin_half(now, GroupState.COMPLETING)
+        self.leader = self.leader if self.leader in joined else joined[0]
+        self._begin_phase(now, GroupState.COMPLETING)
         for member in self.members.values():
             if member.joining is not None:
-                member.joining(self._joined(member))
+                member.joining(self._join_response(member))
             member.joining, member.has_synced = None, False
             member.renew(now)
 
-    def _joined(self, member: Member, *, skip_assignment: bool = False) -> wire.JoinGroupResponse:
+    def _join_response(self, member: Member, *, skip_assignment: bool = False) -> wire.JoinGroupResponse:
         members = self.members.values() if member.id == self.leader else ()
         return wire.JoinGroupResponse(
             generation_id=self.generation,
@@ -401,7 +445,10 @@ class Group:
 
 
 def _subscription(metadata: bytes) -> list[bytes]:
-    """The topics in a ConsumerProtocolSubscription, with which all its versions begin. Raises struct.error."""
+    """Read the topic names from a ConsumerProtocolSubscription. Raises struct.error if it is malformed.
+
+    Every version of that structure starts with a two-byte version number, followed by the array of topics.
+    """
     topics, position = [], 6
     for _ in range(struct.unpack_from(">i", metadata, 2)[0]):
         (size,) = struct.unpack_from(">H", metadata, position)

@@ -17,13 +17,18 @@ from yakt.ops.reassign.plan_file import LockedPlan
 from yakt.ops.reassign.planner.brokers import listed
 
 SMALL_PLAN = 2000
-"""The largest plan whose file is rewritten whenever a throttle changes. For a plan with more entries that would be
-too slow, so all its throttled replicas are recorded once, at the start."""
+"""The maximum number of entries for which the plan file is rewritten whenever a throttle changes. Rewriting a larger
+file that often would be too slow, so a large plan records all replicas that it will throttle once, at the start.
+"""
 REMOVAL_ATTEMPTS, REMOVAL_PAUSE_S = 10, 0.2
 
 
 class Throttler:
-    """Manages the throttles for one run of `apply` or `cancel`. `rate` is in bytes per second, or None."""
+    """Manages the throttles for one run of `apply` or `cancel`.
+
+    `rate` is in bytes per second, or None for a run without a throttle. In all methods, `live` contains the ids of the
+    brokers that are currently alive.
+    """
 
     def __init__(self, admin: Admin, file: LockedPlan, rate: int | None) -> None:
         self._admin = admin
@@ -34,8 +39,10 @@ class Throttler:
     async def prepare(self, moving: Collection[Entry], waiting: Collection[Entry], live: Collection[int]) -> None:
         """Record in advance which replicas a large plan will throttle. Does nothing for a small plan.
 
-        An interrupted run has recorded replicas too, and may have throttled any of them. Those throttles are removed
-        first, except for the running moves, so that they are not mistaken for the operator's own.
+        `moving` are the entries whose reassignments are in progress, and `waiting` are the entries not yet started.
+
+        An earlier, interrupted run may have left throttles on the waiting entries. Those throttles are removed first,
+        because the ledger would otherwise assume that the operator had set them, and would never remove them.
         """
         if self._is_small or self.ledger.rate is None:
             return
@@ -49,7 +56,7 @@ class Throttler:
             self.ledger.notice_erased(moves, await self._admin.describe_configs(resources, (*RATE_KEYS, *LIST_KEYS)))
 
     def warnings(self) -> list[Row]:
-        """A warning about the brokers whose rates `remove_all` has not restored, because somebody had changed them."""
+        """Return a warning if `remove_all` did not restore some brokers' rates because somebody else changed them."""
         if not self.ledger.replaced:
             return []
         text = (
@@ -72,15 +79,16 @@ class Throttler:
                 self._file.record(ledger.throttles())
                 ledger.must_record = False
             ledger.confirm(changes, await self._admin.alter_configs(changes))
-            # One request can either add or remove a limited number of a topic's replicas, so a topic may need several.
-            # The loop ends, because each successful request leaves fewer changes, and a failed topic is not repeated.
-            again = {one for one in due if one == Resource.topic(one.name) and one not in ledger.failures}
-            due = [resource for resource in ledger.due(moves, live) if resource in again]
+            # A request can either add entries to a topic's list of throttled replicas or remove entries from it, and
+            # only a limited number of them. A topic may therefore need several requests. The loop terminates, because
+            # each successful request leaves fewer changes, and a topic whose request has failed is not retried.
+            topics = {one for one in due if one == Resource.topic(one.name) and one not in ledger.failures}
+            due = [resource for resource in ledger.due(moves, live) if resource in topics]
         if self._is_small:
-            self._tidy_file()
+            self._save_if_changed()
 
     async def remove_all(self) -> list[Row]:
-        """Remove our throttles. Returns a row for each broker or topic on which one may remain."""
+        """Remove this plan's throttles. Returns a row for each broker or topic that may still have a throttle."""
         self.ledger.rate = None
         live: Collection[int] = ()
         for attempt in range(REMOVAL_ATTEMPTS):
@@ -95,22 +103,22 @@ class Throttler:
         return self._remaining(live)
 
     def close(self) -> None:
-        """Delete from the plan file the records of throttles that were never set, or that have been removed."""
+        """Update the plan file, so that it no longer lists throttles that were never set or have been removed."""
         self.ledger.drop_unneeded()
-        self._tidy_file()
+        self._save_if_changed()
 
-    def _tidy_file(self) -> None:
+    def _save_if_changed(self) -> None:
         if (throttles := self.ledger.throttles()) != self._file.throttles:
             self._file.record(throttles)
 
     def _remaining(self, live: Collection[int]) -> list[Row]:
-        """A `throttle` row for each broker and topic that the plan file still records."""
+        """Return a row for each broker and topic whose throttle is still in the plan file, with the reason why."""
 
         def reason(resource: Resource) -> str:
             failure = self.ledger.failures.get(resource, ErrorCode.REQUEST_TIMED_OUT.name)
             return f"this plan's throttle could not be removed: {failure}; run the same command again"
 
-        dead = (
+        dead_reason = (
             "this plan's throttle rates remain, because the broker is not alive: run the same command again when it "
             "is back; they cannot be removed once it is unregistered"
         )
@@ -118,7 +126,7 @@ class Throttler:
         topics = dict.fromkeys(record.topic for record in self._file.throttles.lists)
         return [
             *(
-                Row("throttle", {"broker": one, "reason": reason(Resource.broker(one)) if one in live else dead})
+                Row("throttle", {"broker": one, "reason": reason(Resource.broker(one)) if one in live else dead_reason})
                 for one in brokers
             ),
             *(Row("throttle", {"topic": one, "reason": reason(Resource.topic(one))}) for one in topics),
