@@ -1,4 +1,4 @@
-"""The files of --command-config and --config."""
+"""The properties file of --command-config."""
 
 import shutil
 import subprocess
@@ -10,7 +10,6 @@ from yakt import cli
 from yakt.errors import YaktError
 from yakt.kafka.client import SaslUser
 from yakt.ops.command_config.client_settings import load_client_settings
-from yakt.ops.follow.node_settings import load_node_settings
 
 
 @pytest.fixture(autouse=True)
@@ -156,15 +155,6 @@ def test_certificates_and_a_key_can_be_written_into_the_properties() -> None:
     path = written("\n".join(["security.protocol=SSL", "ssl.endpoint.identification.algorithm=", *lines]))
     context = load_client_settings(path).tls
     assert (len(context.get_ca_certs()), context.check_hostname) == (1, False)
-
-
-def test_a_follower_keeps_90_days_or_2_gib_unless_its_configuration_says_otherwise() -> None:
-    assert load_node_settings(None)[0].retention_bytes == 2 << 30
-    log, _, _ = load_node_settings(written("[log]\nretention_bytes = 5000\n"))
-    assert (log.retention_bytes, log.retention_ms) == (5000, 90 * 86_400_000)
-    for text, words in (("[node]\nid = 1", "remove node"), ("[log]\nretention_ms = 1", "file:2: 1 is too small")):
-        with pytest.raises(YaktError, match=words):
-            load_node_settings(written(text))
 
 
 KCAT = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.password={}\nsasl.username=Jürgen\n"
