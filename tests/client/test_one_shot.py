@@ -220,7 +220,6 @@ def test_a_closed_pipe_neither_repeats_the_command_nor_changes_its_exit_status(
 
 
 def test_a_full_disk_is_reported_in_one_line(script: Callable[..., Script]) -> None:
-    """It was a traceback."""
     server = script("- topic name=a\nOK count=1\n", '{"_":"ok"}\n{"_":"err","code":"UNKNOWN_TOPIC"}\n')
     with open("/dev/full", "wb") as full:
         done = run_with_output(full.fileno(), "topic", "list")

@@ -318,7 +318,7 @@ async def test_a_fetch_waits_until_the_address_of_the_leader_is_known(autojump_c
 async def test_describe_cluster_during_an_election_waits_for_the_new_controller(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """They do not ask again after a response without a controller."""
+    """Kafka's tools do not ask again after a response without a controller, and fail after a minute."""
     async with running_quorum(1, 2, 3) as nodes, trio.open_nursery() as nursery:
         points = (ControllerEndpoint("CONTROLLER", "127.0.0.1", 7402, 0),)
         nodes.node(1).driver.register_controller(RegisterControllerRecord(2, ZERO_UUID, False, points, ()))

@@ -110,7 +110,7 @@ def test_the_response_names_the_leader_and_its_address() -> None:
 
 @pytest.mark.parametrize("leader", [None, LEADER])
 def test_a_leader_without_an_address_is_not_named_to_brokers(leader: NodeId | None) -> None:
-    """Such a leader is not named. The epoch is."""
+    """A broker exits if it learns of a leader without an address. The response still has the epoch."""
     response = raft.FetchResponse(error=raft.Error.NOT_LEADER_OR_FOLLOWER, leader_id=leader, epoch=Epoch(5))
     answer = fetch.answer_fetch(response, lambda _: None)
     assert (result(answer).error_code, result(answer).current_leader) == (6, wire.FetchLeader(-1, 5))

@@ -266,7 +266,7 @@ async def test_fetch_waits_for_a_change(client: Client, nursery: trio.Nursery) -
 
 @pytest.mark.parametrize("woken_by", ["its confirmation", "a change", "the end of its wait"])
 async def test_waiting_fetches_are_answered_in_short_passes(client, autojump_clock, monkeypatch, woken_by) -> None:
-    """So long a pass makes the voters take their leader for dead."""
+    """One long pass would make the voters consider their leader dead."""
     await client.ask("CONFIG SET client-metrics/a metrics=1")
     since, answer = client.service.applied_end_offset - (woken_by == "its confirmation"), reads.answer
 

@@ -47,7 +47,7 @@ def append(node: Node, *records: Record) -> None:
     ],
 )
 def test_a_node_refuses_to_start_with_a_log_at_an_unknown_level(name: str, level: int, reason: str) -> None:
-    """It now refuses to start, so it neither votes nor leads."""
+    """Such a node must neither vote nor lead."""
     cluster = Cluster(size=1)
     [node] = cluster.up()
     cluster.kill(node)

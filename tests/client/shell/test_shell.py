@@ -183,7 +183,6 @@ def test_after_a_lost_connection_the_next_server_is_asked(node: ListeningNode, t
 
 
 def test_a_script_finishes_without_a_traceback_if_its_output_cannot_be_written(node: ListeningNode) -> None:
-    """Both were tracebacks."""
     script = "TOPIC DELETE a\nTOPIC DELETE b\n"
     command = [sys.executable, "-m", "yakt.shell", "--server", node.address]
     reader, writer = os.pipe()

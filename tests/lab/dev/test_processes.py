@@ -134,7 +134,6 @@ async def test_nodes_that_do_not_stop_are_killed(tmp_path: Path, monkeypatch: py
 
 
 async def test_the_tour_retries_when_the_leader_changes(tmp_path: Path) -> None:
-    """The answer was retry=true."""
     said: list[str] = []
     answers = ["ERR TIMEOUT retry=true applied=maybe", "OK offset=1", "OK leader=null", "OK leader=1"]
 

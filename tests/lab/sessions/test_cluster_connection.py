@@ -12,7 +12,7 @@ pytestmark = pytest.mark.processes
 
 
 async def test_the_connection_reports_whether_the_cluster_is_reachable() -> None:
-    """It still reported that it was ready and all its brokers were running."""
+    """Otherwise a swarm whose cluster is gone would report that all its brokers are running."""
     with trio.socket.socket() as sock:
         await sock.bind(("127.0.0.1", 0))  # reserves the port, but refuses connections
         port = sock.getsockname()[1]
