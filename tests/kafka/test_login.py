@@ -11,6 +11,7 @@ from tests.node.cluster import parse
 from yakt.image.access import AccessRules
 from yakt.kafka import apis, codec
 from yakt.kafka.authorization import Authorizer
+from yakt.kafka.listener import KafkaLimits
 from yakt.kafka.messages import connections, security, topics
 from yakt.metadata.answers import Answer
 from yakt.node.login.passwords import DELAY_MIN_S, HOST_CHECKS_MAX
@@ -187,6 +188,17 @@ async def test_a_large_or_slow_login_ends_the_connection(server: KafkaServer) ->
     with pytest.raises(EOFError):
         await client.receive()
     assert trio.current_time() - began == pytest.approx(server.limits.stall_timeout, abs=1)
+
+
+async def test_the_idle_timeout_starts_when_the_client_has_logged_in(server: KafkaServer) -> None:
+    server.limits = KafkaLimits(idle_timeout=5)
+    client = await server.connect()
+    await trio.sleep(8)
+    assert await log_in(client, "alice") == 0
+    began = trio.current_time()
+    with trio.fail_after(10), pytest.raises(EOFError):
+        await client.receive()
+    assert trio.current_time() - began == pytest.approx(5, abs=1)
 
 
 async def test_a_node_that_has_just_started_does_not_call_a_password_wrong(

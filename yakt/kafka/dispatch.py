@@ -266,8 +266,9 @@ class Dispatcher:
                 results += await self._service.submit_all(some, self.has_given_up)
             else:
                 results += await self._service.submit_uncommitted(some)
-            if any(error_of(result) == ErrorCode.NOT_CONTROLLER for result in results[start:]):
-                raise NotLeaderError(self._service.leader_id)
+            for result in results[start:]:
+                if isinstance(result, RefusedError) and error_of(result) == ErrorCode.NOT_CONTROLLER:
+                    raise NotLeaderError(self._service.leader_id)
         return plan.response(results)
 
     def _context(self, header: Header, caller: Caller) -> RequestContext:

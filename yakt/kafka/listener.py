@@ -1,5 +1,6 @@
 """The Kafka listener: one task for each connection, which answers a request before it reads the next, as Kafka does."""
 
+import math
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
@@ -15,7 +16,7 @@ from yakt.kafka import api_versions, apis, codec
 from yakt.kafka.connection_rates import ConnectionRates
 from yakt.kafka.dispatch import Dispatcher, DispatcherSettings
 from yakt.kafka.error_codes import ErrorCode
-from yakt.kafka.fan_out import FanOut, HandedBack, Member
+from yakt.kafka.fan_out import FanOut, Member
 from yakt.kafka.plan import error_response, refusal
 from yakt.kafka.repeated_fetch import RepeatedFetch
 from yakt.kafka.sockets import RECEIVE_SIZE, DirectStream
@@ -194,7 +195,8 @@ class Connections:
         If all connections together use too many, those that use most are closed: clients that do not read their
         responses must not make the heartbeats of brokers fail.
         """
-        self.free_memory(scope)
+        if scope in self._memory_of:
+            self.free_memory(scope)
         if size:
             self._memory_of[scope] = size, client
             self.memory += size
@@ -271,13 +273,16 @@ class _Connection:
         self._stream = stream
         self._dispatcher = dispatcher
         self._login = dispatcher.login
-        self._receiving = trio.CancelScope()
+        self._until_logout = trio.CancelScope()
+        self._is_receiving = False
+        """Whether the task waits for a request, or has lent its socket. Only then may the end of a login cancel it."""
         self._connections = connections
         self._address = address
         self._scope = scope
-        self._idle_scope = scope if self._login is None else None
-        """The scope whose deadline ends the connection when it is idle. A connection with a login has a scope for each
-        wait instead (`_receiving`), because the end of the login must cancel that wait."""
+        """The deadline of this scope ends the connection when it is idle. A scope for each wait would add a tenth to
+        the cost of a request."""
+        self._known_active_until = -math.inf
+        self._now = trio.lowlevel.current_clock().current_time
         self._traffic = traffic
         self._limits = connections.limits
         self._frames = FrameDecoder(self._limits.frame_size)
@@ -286,54 +291,72 @@ class _Connection:
     async def run(self, fan_out: FanOut | None) -> None:
         """Serve the connection until the client disconnects or sends too slowly. Raises TooSlowError if the client does
         not read its responses, and CodecError, RemoteProtocolError or RefusedError for bad requests."""
-        limits, frames = self._limits, self._frames
-        deadline = trio.current_time() + self._apply_login()
-        self._postpone_idle_end(trio.current_time())
         if self._login is not None:
-            self._login.interrupt = lambda: self._receiving.cancel()
+            self._login.interrupt = self._stop_receiving
+        with self._until_logout:
+            await self._serve_requests(fan_out)
+        self._check_login()
+
+    def _stop_receiving(self) -> None:
+        if self._is_receiving:
+            self._until_logout.cancel()
+
+    async def _serve_requests(self, fan_out: FanOut | None) -> None:
+        frames = self._frames
+        deadline = self._apply_login()
+        self._postpone_idle_end(self._now())
         data = await self._receive(deadline)
         while data:
-            self._postpone_idle_end(trio.current_time())
+            now = self._now()
+            self._postpone_idle_end(now)
             if not self._is_new:  # The first request has probably waited since the client connected.
-                self._dispatcher.received_at = trio.current_time()
+                self._dispatcher.received_at = now
             had_begun = frames.pending > 0
             requests = self._decode(data)
+            pending = frames.pending
             for request in requests:
                 self._connections.touch(self._scope)
-                self._use_memory(frames.pending + len(request))
+                self._use_memory(pending + len(request))
                 work = self._work_of(request)
                 if not await self._wait_for_turn(work):
                     return
-                await self._send(encode_frame(await self._answer(request, work)))
+                response = encode_frame(await self._answer(request, work))
+                sent = self._stream.send_nowait(response) if type(self._stream) is DirectStream else 0
+                await self._send_rest(response, sent)
                 if self._login is not None and self._login.failure is not None:
                     # Wait before closing: kafka-python drops a response that arrives together with the end of the
                     # stream.
                     with trio.move_on_after(FAREWELL_S), suppress(trio.BrokenResourceError):
                         await self._stream.receive_some(RECEIVE_SIZE)
                     raise RefusedError("UNAUTHENTICATED", self._login.failure)
-            self._use_memory(frames.pending)
+            self._use_memory(pending)
             if not requests:  # Only part of a request has arrived. It is queued once it is complete.
                 await budget.wait(budget.BULK, is_begun=True)
-            idle_timeout = self._apply_login()
-            if not frames.pending:
-                deadline = trio.current_time() + idle_timeout
+            login_deadline = None
+            if self._login is not None:
+                login_deadline = self._apply_login()
+                self._postpone_idle_end(self._now())
+            if not pending:
+                deadline = login_deadline
             elif requests or not had_begun:
                 # A new request has started. More bytes of the same request do not extend the deadline.
-                deadline = trio.current_time() + limits.stall_timeout
-            expected = self._dispatcher.expect_repetition(requests[-1]) if requests and not frames.pending else None
+                deadline = self._now() + self._limits.stall_timeout
+            expected = self._dispatcher.expect_repetition(requests[-1]) if requests and not pending else None
             if expected is not None and fan_out is not None:
                 data = await self._lend_socket(fan_out, expected)
             else:
                 data = await self._receive(deadline)
 
-    async def _receive(self, deadline: float) -> bytes:
+    async def _receive(self, deadline: float | None) -> bytes:
         """The next bytes from the client; empty if it has disconnected, or has sent nothing by the deadline."""
         data: bytes | bytearray = b""
-        if self._login is None and not self._frames.pending:
-            data = await self._stream.receive_some(RECEIVE_SIZE)  # a cancel scope would add a tenth to a Fetch
+        self._is_receiving = True
+        if deadline is None:
+            data = await self._stream.receive_some(RECEIVE_SIZE)
         else:
-            with trio.CancelScope(deadline=deadline) as self._receiving:
+            with trio.move_on_at(deadline):
                 data = await self._stream.receive_some(RECEIVE_SIZE)
+        self._is_receiving = False
         self._check_login()
         return bytes(data)
 
@@ -343,15 +366,14 @@ class _Connection:
 
     async def _lend_socket(self, fan_out: FanOut, expected: RepeatedFetch) -> bytes:
         """Let the fan-out serve a broker for as long as it only asks for the next records. Returns the first bytes that
-        the fan-out did not answer; empty if the client has disconnected, or has been idle for too long."""
+        the fan-out did not answer; empty if the client has disconnected."""
         assert isinstance(self._stream, DirectStream)
         while True:
             self._check_login()
-            handed_back = HandedBack()
-            with trio.CancelScope() as self._receiving:
-                self._idle_scope = self._scope if self._login is None else self._receiving
-                self._postpone_idle_end(trio.current_time())
-                handed_back = await fan_out.serve(Member(self._stream, self._dispatcher, expected, self._note_active))
+            self._postpone_idle_end(self._now())
+            self._is_receiving = True
+            handed_back = await fan_out.serve(Member(self._stream, self._dispatcher, expected, self._note_active))
+            self._is_receiving = False
             self._check_login()
             if handed_back.error is not None:
                 raise handed_back.error
@@ -363,7 +385,7 @@ class _Connection:
         """See `Member.on_active`. Doing this for every Fetch would take 6 % of the time with 1,000 brokers."""
         self._connections.touch(self._scope)
         self._postpone_idle_end(now)
-        return now + self._limits.idle_timeout / 1000
+        return self._known_active_until
 
     def _work_of(self, request: bytes) -> budget.Work:
         """The kind of work that a request counts as in the budget. A connection's first small request counts as part of
@@ -372,24 +394,18 @@ class _Connection:
         return budget.BULK if len(request) > BULK_SIZE else _WORK.get(int.from_bytes(request[:2]), small)
 
     def _postpone_idle_end(self, now: float) -> None:
-        """Extend the idle deadline, unless it would move by less than a thousandth of the timeout."""
-        timeout, scope = self._limits.idle_timeout, self._idle_scope
-        if scope is not None and abs(now + timeout - scope.deadline) > timeout / 1000:
-            scope.deadline = now + timeout
+        """Extend the idle deadline, unless it would move by less than a thousandth of the timeout. A client has
+        no such deadline until it has logged in, because the check of its password may have to wait."""
+        if now >= self._known_active_until and (self._login is None or self._login.principal):
+            self._scope.deadline = now + self._limits.idle_timeout
+            self._known_active_until = now + self._limits.idle_timeout / 1000
 
     async def _wait_for_turn(self, work: budget.Work) -> bool:
         """Wait until the budget has time for this work. Returns False if the client has disconnected meanwhile."""
         # A new connection has just waited in the queue for CONNECTIONS, and does not go to the back of it again.
         is_begun, self._is_new = self._is_new and work is budget.CONNECTIONS, False
-        if type(self._stream) is DirectStream and not is_begun:
-            return await is_still_there(work, self._stream.fileno())
-        await budget.wait(work, is_begun=is_begun)
-        return True
-
-    async def _send(self, pieces: Sequence[bytes]) -> None:
-        """Raises TooSlowError if the client does not read."""
-        sent = self._stream.send_nowait(pieces) if type(self._stream) is DirectStream else 0
-        await self._send_rest(pieces, sent)
+        is_late = await budget.wait(work, is_begun=is_begun) >= budget.LATE_S and not is_begun
+        return not (is_late and type(self._stream) is DirectStream and self._stream.has_hung_up())
 
     async def _send_rest(self, pieces: Sequence[bytes], sent: int) -> None:
         """Send what follows the first `sent` bytes of a frame. Raises TooSlowError if the client does not read."""
@@ -401,14 +417,15 @@ class _Connection:
                 await self._stream.send_all(memoryview(end)[sent - size :])
             self._use_memory(self._frames.pending)
 
-    def _apply_login(self) -> float:
-        """Set the request size limit, which is lower before a login. Returns the idle timeout in seconds."""
+    def _apply_login(self) -> float | None:
+        """Set the request size limit, which is lower before a login. Returns the deadline for the next request of a
+        login; None if only the idle timeout applies."""
         limits = self._limits
         if self._login is None or self._login.principal:
             self._frames.size_max = limits.frame_size
-            return limits.idle_timeout
+            return None
         self._frames.size_max = limits.login_frame_size
-        return limits.stall_timeout
+        return self._now() + limits.stall_timeout
 
     def _decode(self, data: bytes) -> Sequence[bytes]:
         try:
