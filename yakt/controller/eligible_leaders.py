@@ -7,10 +7,11 @@ without it, or when its broker fails in a way that may have cost it records.
 """
 
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.min_isr import parse_min_isr
 from yakt.image.partition_table import HAS_ELR
 from yakt.image.state import State
 from yakt.metadata import errors
-from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS
+from yakt.metadata.config_keys import TOPIC_KEYS
 from yakt.metadata.features import ELR_VERSION
 from yakt.metadata.records import NO_LEADER, ClearElrRecord, ConfigRecord, PartitionChangeRecord, Record
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, PartitionRow
@@ -40,9 +41,7 @@ def configured_min_insync_replicas(state: State, topic: str) -> int | None:
     value = state.config(TOPIC_CONFIG, topic, MIN_INSYNC_REPLICAS)
     if value is None:
         value = state.config(BROKER_CONFIG, "", MIN_INSYNC_REPLICAS)
-    if value is None or _KEY.check(value) is not None:  # Kafka's controllers do not check the configs of brokers
-        return None
-    return int(value.strip(JAVA_BLANKS))
+    return None if value is None else parse_min_isr(value)
 
 
 # --- one partition ----------------------------------------------------------------------------------------------------

@@ -1,7 +1,7 @@
 """How many replicas must be in sync before a leader accepts writes with acks=all, and which partitions have fewer."""
 
 from collections.abc import Collection, Mapping
-from functools import cached_property
+from functools import cached_property, lru_cache
 
 from yakt.ids import Uuid
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
@@ -10,6 +10,15 @@ from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, PartitionRow
 
 _KEY = TOPIC_KEYS[MIN_INSYNC_REPLICAS]
+
+
+@lru_cache(maxsize=16)
+def parse_min_isr(text: str) -> int | None:
+    """A value of min.insync.replicas from the log, or None if it is invalid.
+
+    Kafka's controllers do not check the configs of brokers, which ignore a wrong value.
+    """
+    return None if _KEY.check(text) is not None else int(text.strip(JAVA_BLANKS))
 
 
 class Minimums:
@@ -37,8 +46,7 @@ class Minimums:
 
     def _value(self, resource_type: int, name: str) -> int | None:
         text = self._state.config(resource_type, name, MIN_INSYNC_REPLICAS)
-        # Kafka's controllers do not check the configs of brokers, which ignore a wrong value.
-        return None if text is None or _KEY.check(text) is not None else int(text.strip(JAVA_BLANKS))
+        return None if text is None else parse_min_isr(text)
 
     def in_log(self, row: PartitionRow) -> int | None:
         """The value that the log has for the leader of this partition, if it has one."""
