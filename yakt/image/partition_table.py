@@ -125,7 +125,9 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
             else:
                 counts.subtract(old)
                 counts.add(row)
-                self._index(key, conditions_of(old), conditions_of(row))
+                before, after = conditions_of(old), conditions_of(row)
+                if before != after:
+                    self._index(key, before, after)
                 if old.replicas != row.replicas:
                     self._move(key, old.replicas, row.replicas)
                     stale += len(old.replicas)
@@ -136,12 +138,11 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
 
     def _index(self, key: PartitionKey, before: int, after: int) -> None:
         """List the partition by the conditions that it meets after a change."""
-        if before != after:
-            for condition, keys in self._by_condition.items():
-                if after & condition:
-                    keys[key] = None
-                elif before & condition:
-                    del keys[key]
+        for condition, keys in self._by_condition.items():
+            if after & condition:
+                keys[key] = None
+            elif before & condition:
+                del keys[key]
 
     def _move(self, key: PartitionKey, had: tuple[int, ...], has: tuple[int, ...]) -> None:
         """List the partition by the brokers that it has after a change."""

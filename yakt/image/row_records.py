@@ -42,13 +42,13 @@ from yakt.metadata.rows import (
     RecordRow,
     TopicRow,
 )
+from yakt.wire.codegen import FEW
+from yakt.wire.generated import run_source
 
 PARTITION_PREFIX = b"\x01\x03\x01"
 """How the value of a PartitionRecord starts: frame version 1, record type 3, record version 1."""
 ELR_PARTITION_PREFIX = b"\x01\x03\x02"
 """How the value of a PartitionRecord of version 2 starts. That version only adds tagged fields."""
-SHORT_ARRAY_SIZE_MAX = 126
-"""The size of longer arrays takes more than one byte."""
 OPTIONAL_SHIFT = 64
 HASH_FORM = 2
 """The `form` that tag 10002 has with hashes computed as described above."""
@@ -136,26 +136,37 @@ def hash_topic(_key: str, row: TopicRow, _part: str | None) -> int:
 
 
 @lru_cache(maxsize=256)
-def _partition_layout(replicas: int, isr: int) -> tuple[Callable[..., bytes], bytes]:
-    """Packs a PartitionRecord without reassignment; and the size byte of `replicas`."""
-    layout = struct.Struct(f">3si16ss{replicas}iB{isr}i2siiis" + "16s" * replicas + "s")
-    return layout.pack, bytes([replicas + 1])
+def _partition_encoder(replica_count: int, isr_count: int) -> Callable[[PartitionRow], bytes]:
+    """Compile a function that encodes rows with lists of these lengths as PartitionRecords, with a single `pack`.
+
+    The rows must have no reassignment, and need no tagged field. The function names each element of the lists, because
+    a call with `*row.replicas` and the like is much slower.
+    """
+    if max(replica_count, isr_count) >= FEW:
+        return lambda row: encode(partition_record(row))
+
+    def array(name: str, count: int) -> str:
+        return ", ".join([str(count + 1), *(f"row.{name}[{place}]" for place in range(count))])
+
+    layout = struct.Struct(f">3s i 16s B{replica_count}i B{isr_count}i B B i i i B{'16s' * replica_count} x")
+    source = f"""def encode_row(row):
+    return pack(
+        {PARTITION_PREFIX!r}, row.partition, row.topic_id,
+        {array("replicas", replica_count)}, {array("isr", isr_count)}, {array("removing", 0)}, {array("adding", 0)},
+        row.leader, row.leader_epoch, row.partition_epoch, {array("directories", replica_count)},
+    )"""
+    names: dict[str, Callable[..., bytes]] = {"pack": layout.pack}
+    run_source(source, "generated encode_row", names)
+    return names["encode_row"]
 
 
 def hash_partition(_key: object, row: PartitionRow, _part: str | None) -> int:
     """Each change of a partition takes its hash twice, before and after; most rows can be packed in one call."""
-    replicas, isr = row.replicas, row.isr
     if row.elr or row.last_known_elr:
         return hash_record(partition_record(row), ELR_LEVEL)
-    if row.recovery or row.adding or row.removing or not len(isr) <= len(replicas) < SHORT_ARRAY_SIZE_MAX:
+    if row.recovery or row.adding or row.removing:
         return hash_record(partition_record(row))
-    pack, size = _partition_layout(len(replicas), len(isr))
-    return hash_value(
-        pack(
-            PARTITION_PREFIX, row.partition, row.topic_id, size, *replicas, len(isr) + 1, *isr, b"\1\1", row.leader,
-            row.leader_epoch, row.partition_epoch, size, *row.directories, b"\0",
-        )
-    )  # fmt: skip
+    return hash_value(_partition_encoder(len(row.replicas), len(row.isr))(row))
 
 
 def hashed_partition_value(record: PartitionRecord, value: bytes | None) -> bytes | None:

@@ -256,12 +256,12 @@ class Table(Rows[K, R]):
         `encoded` is the value that the hash of the row, or of its `part`, is made from; without it, the row is encoded
         for that. `removed` says that only `part` of the row is removed.
         """
-        hashed = 0
-        if self.hash_of is not None:
+        hashed, hash_of = 0, self.hash_of
+        if hash_of is not None:
             if row is not None:
-                hashed = self.hash_of(key, row, part) if encoded is None else hash_value(encoded)
+                hashed = hash_of(key, row, part) if encoded is None else hash_value(encoded)
             if old is not None:
-                hashed -= self.hash_of(key, old, part)
+                hashed -= hash_of(key, old, part)
         return Change(offset, self, key, row, old, part, hashed, implied, removed or row is None, weight)
 
     def apply(self, changes: Iterable[Change]) -> None:
@@ -372,9 +372,10 @@ class Overlay(Rows[K, R]):
         return present
 
     def apply(self, changes: Iterable[Change]) -> None:
+        over, journal = self.over, self.journal.changes
         for change in changes:
-            self.over[change.key] = change
-            self.journal.changes.append(change)
+            over[change.key] = change
+            journal.append(change)
 
     def changed_offset(self, key: K) -> int | None:
         change = self.over.get(key)

@@ -121,15 +121,15 @@ def change_partitions(state: State, run: Run) -> None:
 
 
 def _changed_partitions(state: State, run: Run) -> Iterator[Change]:
-    table = state.partitions.base
+    table, get, shared = state.partitions.base, state.partitions.get, state.shared
     for record, offset, _ in run:
         key = (record.topic_id, record.partition_id)
-        old = state.partitions.get(key)
+        old = get(key)
         if old is None:
             name = state.topic_names.get(record.topic_id)
             which = f"topic {name}" if name is not None else "an unknown topic"
             raise ReplayError(f"partition {record.partition_id} of {which} is changed, but does not exist")
-        row = changed_partition(state.shared, old, record, offset)
+        row = changed_partition(shared, old, record, offset)
         yield table.change(key, old, row, offset)
         if row.partition == 0 and row.target_replication != old.target_replication:
             topic = state.topics.get(row.topic)
