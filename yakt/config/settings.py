@@ -153,6 +153,8 @@ class ControllerConfig:
     """Kafka's leader.imbalance.check.interval.seconds, in ms."""
     broker_properties: tuple[_Property, ...] = ()
     """The brokers' defaults and limits, against which the configs of topics and groups are validated."""
+    detect_broker_crashes: bool = False
+    """Whether the active controller connects to the brokers' ports, to fence a broker as soon as its process ends."""
 
 
 @attrs.frozen

@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from yakt.controller.background import BackgroundWork
+from yakt.controller.crashes import CrashDetector
 from yakt.controller.decide import DECIDE
 from yakt.controller.decision import Decision, DecisionContext, QuorumRecords, QuorumView
 from yakt.controller.delta import MetadataDelta
@@ -111,6 +112,8 @@ class ActiveController:
         controller continues.
         """
         self.sessions = BrokerSessions(now)
+        self.crashes: CrashDetector | None = None
+        """Set by a node that detects the crashes of brokers."""
         self.delta = MetadataDelta(image)
         self.delta.end_offset = next_offset
         self._context = DecisionContext(

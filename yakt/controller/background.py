@@ -95,6 +95,8 @@ class BackgroundWork:
             self.handovers.run(state)
         except Exception as exc:
             on_failure("whether to hand over the leadership", exc)
+        for crashed in sessions.take_crashed():
+            jobs.add(JobKind.FENCE_CRASHED, crashed.broker_id, crashed.epoch)
         while (ended := sessions.expire(now)) is not None:
             jobs.add(JobKind.FENCE, ended.broker_id, ended.epoch)
         jobs.note_time(now)
@@ -145,7 +147,7 @@ class BackgroundWork:
         if job.keys is None and job.kind in (JobKind.SHUT_DOWN, JobKind.LEAD):
             job.keys = list(state.partitions.keys_of(job.broker_id))[::-1]
         match job.kind:
-            case JobKind.FENCE if broker is not None and is_same:
+            case JobKind.FENCE | JobKind.FENCE_CRASHED if broker is not None and is_same:
                 # A broker that sends heartbeats again is not fenced. It rejoins the ISRs like any replica that has
                 # lagged.
                 if self._context.sessions.get(broker.id, broker.epoch) is None:

@@ -71,7 +71,9 @@ class HandoverPlanner:
         unfenced = (row for row in state.brokers.rows() if not row.fenced and is_kafka_broker(row, settings.cluster_id))
         awaited = [session for row in unfenced if (session := sessions.get(row.id, row.epoch)) is not None]
         if sessions.contact_at is not None:
-            if len(awaited) == 1:
+            # A firewall that cuts this leader off can make the first brokers look crashed. They count as silent too.
+            has_crashed_too = sessions.crashed_session_end >= sessions.contact_at + session_s / 2
+            if len(awaited) == 1 and not has_crashed_too:
                 return  # A single broker that falls silent after it has reached this leader is an ordinary crash.
             # Brokers that are cut off together have sessions that end up to a heartbeat interval apart.
             sessions.extend(awaited, sessions.contact_at)

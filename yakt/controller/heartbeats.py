@@ -101,6 +101,9 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
     )
     applied_offset = CAUGHT_UP if command.at is None else command.at
     is_caught_up = applied_offset >= row.registered_offset
+    if command.epoch is not None and context.sessions.has_crashed(row.id, row.epoch, context.now):
+        # The process sent this before it ended. A heartbeat on an open connection retracts the crash when it arrives.
+        return Decision([], {"fenced": True, "caught_up": is_caught_up, "shutdown": False})
     session = context.sessions.get(row.id, row.epoch)
     shutdown_offset = None if session is None else session.shutdown_offset
     after = _next_state(state, command, row, shutdown_offset, is_caught_up, context)

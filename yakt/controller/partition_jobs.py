@@ -27,6 +27,7 @@ class JobKind(Enum):
     """What a job does. The value is the reason that its records are written with."""
 
     FENCE = "the session of broker {} ended"
+    FENCE_CRASHED = "the process of broker {} ended"
     SHUT_DOWN = "broker {} shuts down"
     LEAD = "broker {} may lead again"
     LEAD_ALL = "partitions were left without a leader by the previous controller"

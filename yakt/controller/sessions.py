@@ -65,6 +65,11 @@ class BrokerSessions:
         """When a Kafka broker last reached this leader, on the sessions' clock; None if none has."""
         self.has_running_broker = False
         """Whether an unfenced Kafka broker has reached this leader with a heartbeat."""
+        self._crashes: dict[int, tuple[int, float]] = {}
+        """By broker, the epoch whose process has ended, and until when on the sessions' clock that is remembered."""
+        self._newly_crashed: list[BrokerSession] = []
+        self.crashed_session_end = -math.inf
+        """The latest time, on the sessions' clock, at which the session of a crashed broker would have timed out."""
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -143,6 +148,29 @@ class BrokerSessions:
         if session is not None and session.length_s == self._shortest_s:
             self._find_shortest()
 
+    def end_by_crash(self, broker_id: int, now: Instant) -> None:
+        """End the session of a broker whose process has ended. `take_crashed` returns it for fencing."""
+        session, clock = self._sessions[broker_id], self.clock(now)
+        self._crashes = {other: crash for other, crash in self._crashes.items() if crash[1] > clock}
+        self._crashes[broker_id] = session.epoch, clock + session.length_s
+        self._newly_crashed.append(session)
+        self.crashed_session_end = max(self.crashed_session_end, session.ends_at)
+        self.end(broker_id)
+
+    def take_crashed(self) -> list[BrokerSession]:
+        """The sessions that `end_by_crash` has ended since the last call."""
+        taken, self._newly_crashed = self._newly_crashed, []
+        return taken
+
+    def has_crashed(self, broker_id: int, epoch: int, now: Instant) -> bool:
+        """Whether this broker's process has ended within the last session timeout."""
+        crash = self._crashes.get(broker_id)
+        return crash is not None and crash[0] == epoch and self.clock(now) < crash[1]
+
+    def retract_crash(self, broker_id: int) -> None:
+        """A broker that `has_crashed` is alive after all, so its heartbeats count again."""
+        del self._crashes[broker_id]
+
     def _find_shortest(self) -> None:
         self._set_shortest(min((session.length_s for session in self._sessions.values()), default=math.inf))
 
@@ -154,6 +182,8 @@ class BrokerSessions:
     @property
     def deadline(self) -> Instant:
         """When to check again, whether or not a session ends then; infinity without sessions."""
+        if self._newly_crashed:
+            return Instant(0.0)  # at once
         if not self._sessions:
             return Instant(math.inf)
         return Instant(min(self.first_end, self._checked_at + self.check_interval_s))

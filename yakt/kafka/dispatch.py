@@ -4,7 +4,7 @@ frames or sockets.
 
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Protocol
 
 import attrs
 import trio
@@ -56,6 +56,16 @@ _FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
 
 
+class ConnectionWatcher(Protocol):
+    """Is told which broker uses a connection and when the connection ends, in order to detect crashes."""
+
+    def note_broker(self, broker_id: int, heartbeat_epoch: int | None) -> None:
+        """The broker has sent an authorized heartbeat with this broker epoch, or a fetch if the epoch is None."""
+
+    def close(self) -> None:
+        """The connection has ended. This node has not closed its socket yet."""
+
+
 @attrs.frozen(kw_only=True)
 class DispatcherSettings:
     """What the dispatchers of a node need besides its service. Without an `authorizer`, every caller may do
@@ -70,6 +80,8 @@ class DispatcherSettings:
     catching_up: "set[Dispatcher]" = attrs.Factory(set)
     """The dispatchers whose broker had not caught up at its last heartbeat."""
     brokers_by_user: BrokersByUser = attrs.Factory(dict)
+    watch: Callable[[str, Callable[[], bool]], ConnectionWatcher] | None = None
+    """Returns the watcher of a connection, given the client's address and a test of whether the client has hung up."""
 
 
 class Dispatcher:
@@ -98,6 +110,7 @@ class Dispatcher:
             self.login.on_login = self._note_login
         self.has_given_up: Callable[[], bool] | None = None
         """Whether the client has hung up, if the connection can tell."""
+        self._watcher: ConnectionWatcher | None = None
         self.received_at = trio.current_time()
         """When the request that is being answered arrived. The connection sets it."""
         self._patience_s = 0.0
@@ -120,6 +133,8 @@ class Dispatcher:
             self._observer.close()
         if self.login is not None:
             self.login.close()
+        if self._watcher is not None:
+            self._watcher.close()
 
     async def answer(self, header: Header, body: Any) -> Any:
         """The response to a request whose version is supported: a message, or its bytes if others get the same.
@@ -139,6 +154,8 @@ class Dispatcher:
             response = await self._answer(header, body)
             if header.api is apis.BROKER_REGISTRATION:  # Only now does the image have the registration.
                 self._note_request(header, body)
+            elif header.api is apis.BROKER_HEARTBEAT:  # It may have unfenced the broker.
+                self._note_broker(body.broker_id, body.broker_epoch)
             # The permission or the login may have ended while a read waited.
             if header.api not in _READS_THAT_WAIT or (denied := self._denial(header)) is None:
                 return response
@@ -158,6 +175,13 @@ class Dispatcher:
     def _note_request(self, header: Header, body: Any) -> None:
         if self._broker_login is not None:
             self._broker_login.note_request(header.api, body, self._service.image)
+        if header.api is apis.BROKER_HEARTBEAT:
+            self._note_broker(body.broker_id, body.broker_epoch)
+
+    def _note_broker(self, broker_id: int, heartbeat_epoch: int | None = None) -> None:
+        if self._settings.watch is not None and self.has_given_up is not None:
+            self._watcher = self._watcher or self._settings.watch(self._address, self.has_given_up)
+            self._watcher.note_broker(broker_id, heartbeat_epoch)
 
     def _has_login_expired(self) -> bool:
         return self._broker_login is not None and self._broker_login.has_expired(self._service.image)
@@ -326,6 +350,8 @@ class Dispatcher:
         request = fetch.read_fetch(body, self._last_high_watermark)
         if request is None:
             return fetch.refuse_fetch(ErrorCode.INVALID_REQUEST)
+        if request.replica is not None:
+            self._note_broker(request.replica.id)
         observer = self._open_observer()
         shared = await observer.fetch(request, self.received_at)
         if self._has_no_leader(shared.message):

@@ -1,14 +1,19 @@
 """The listener for Kafka's brokers and clients, as a part of a running node."""
 
+import attrs
+import trio
+
 from yakt.ids import NodeId
 from yakt.kafka import listener as kafka
 from yakt.kafka.authorization import Authorizer
 from yakt.kafka.dispatch import DispatcherSettings
 from yakt.net.address import Address
 from yakt.node.service import NodeService
+from yakt.server.crash_detection import CrashDetection
 from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
-from yakt.server.settings import access_rules
+from yakt.server.settings import access_rules, controller_settings
+from yakt.tasks import start_supervised
 
 
 async def serve(node: RunningNode, listener: OpenListener, connections: int) -> None:
@@ -29,16 +34,14 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         topic_deletion=config.controller.topic_deletion,
         has_sasl=config.kafka.has_sasl,
     )
-    assert isinstance(node.service, NodeService), "only a node of the quorum has this listener"
-    await kafka.serve(
-        node.service,
-        listener.sockets,
-        settings,
-        kafka.KafkaLimits(
-            connections=connections,
-            frame_size=config.limits.kafka_request_bytes,
-            memory=config.limits.kafka_memory_bytes,
-        ),
-        node.traffic["kafka"],
-        node.credentials if config.kafka.tls else None,
+    limits = kafka.KafkaLimits(
+        connections=connections, frame_size=config.limits.kafka_request_bytes, memory=config.limits.kafka_memory_bytes
     )
+    credentials = node.credentials if config.kafka.tls else None
+    assert isinstance(node.service, NodeService), "only a node of the quorum has this listener"
+    async with trio.open_nursery() as nursery:
+        if config.controller.detect_broker_crashes:
+            detection = CrashDetection(node.service.driver, controller_settings(config))
+            settings = attrs.evolve(settings, watch=detection.watch)
+            start_supervised(nursery, "crash detection", detection.run)
+        await kafka.serve(node.service, listener.sockets, settings, limits, node.traffic["kafka"], credentials)

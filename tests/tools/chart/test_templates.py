@@ -89,6 +89,12 @@ def test_values_that_are_refused(tmp_path: Path, values: dict[str, Any], message
     assert message in helm(tmp_path, "template", "yakt", values=values, status=1).stderr
 
 
+def test_crash_detection_is_off_unless_its_value_is_set(tmp_path: Path) -> None:
+    assert "detect_broker_crashes" not in helm(tmp_path, "template", "yakt", values={}).stdout
+    values = {"settings": {"controller": {"detect_broker_crashes": True}}}
+    assert config_of(helm(tmp_path, "template", "yakt", values=values).stdout).controller.detect_broker_crashes
+
+
 def test_the_rules_for_settings_are_those_of_a_node(rewrite: bool) -> None:
     path = CHART / "settings.json"
     if rewrite:

@@ -89,7 +89,7 @@ def choose_ports(
     configs = dev_configs(directory, nodes=arguments.nodes, base_port=arguments.base_port, avoid=fixed)
     ports: dict[int, int] = {}
     if count:
-        configs, ports = for_brokers(configs, count, settings)
+        configs, ports = for_brokers(configs, count, settings, detect_crashes=not arguments.simulated)
     # Simulated brokers get free ports from the kernel, because they may outnumber the nodes' reserved range.
     if first_port or (arguments.simulated and arguments.base_port == 0):
         ports = consecutive_ports(first_port, count)

@@ -81,7 +81,7 @@ def dev_configs(directory: Path, *, nodes: int, base_port: int | None, avoid: ra
 
 
 def for_brokers(
-    configs: Sequence[Config], brokers: int, settings: Mapping[str, str] | None = None
+    configs: Sequence[Config], brokers: int, settings: Mapping[str, str] | None = None, *, detect_crashes: bool = False
 ) -> tuple[tuple[Config, ...], dict[int, int]]:
     """Return these nodes with Kafka listeners, and the default ports of this number of brokers by id.
 
@@ -89,6 +89,8 @@ def for_brokers(
     brokers' `settings` that a Kafka controller would use. The values must be valid.
     """
     changes: dict[str, Any] = {"default_replication": min(3, brokers)}
+    if detect_crashes:
+        changes["detect_broker_crashes"] = True
     for name, value in (settings or {}).items():
         if name in CONTROLLER_SETTINGS:
             changes[CONTROLLER_SETTINGS[name]] = value.lower() == "true" if name.endswith(".enable") else int(value)
@@ -158,6 +160,8 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
             del items[key]
     if items.get("broker_properties") == ():
         del items["broker_properties"]
+    if items.get("detect_broker_crashes") is False:
+        del items["detect_broker_crashes"]
     if items.get("topic_deletion"):  # nodes of earlier releases know none of these keys
         del items["topic_deletion"]
     if items.get("leader_rebalance_interval_ms") == ControllerConfig().leader_rebalance_interval_ms:

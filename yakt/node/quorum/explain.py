@@ -69,6 +69,7 @@ class Explainer:
         context = ExplainContext(
             settings=self.settings if leader is None else attrs.evolve(self.settings, node_id=leader),
             sessions=None if active is None or past is not None else active.sessions,
+            crashes=None if active is None or past is not None else active.crashes,
             now=driver.environment.now(),
             leader="no leader is known here" if leader is None else self._name(leader),
             describe_offset=partial(describe_offset, self.store, image, driver.environment.wall_ms()),

@@ -20,7 +20,10 @@ from yakt.queries.explain.replicas import (
     troubles,
     unfencing,
 )
+from yakt.queries.in_words import numbers
 
+BROKERS_MAX = 50
+"""The maximum number of other brokers that are named."""
 NAMES_MAX = 5
 """The maximum number of partitions that are named. The others are only counted."""
 _REMEDIES = {
@@ -102,6 +105,7 @@ def _registered(
         yield Finding("It gets no new replicas: all its log directories are cordoned (cordoned.log.dirs).")
     if context.takes_writes and context.at is None:  # Sessions are not in the log.
         yield _session(context, row)
+        yield from _crash_detection(context, row)
     yield from _replicas(state, context, row.id)
     if not may_be_revived_by_hand(state, row.id):
         yield from _moving_replicas(state, context, row)
@@ -143,9 +147,35 @@ def _session(context: ExplainContext, row: BrokerRow) -> Finding:
     left_s = context.sessions.left_s(row.id, row.epoch, context.now)
     if left_s > 0:
         return Finding(f"{lasts}, and ends in {duration(left_s)} if no other heartbeat arrives.")
+    if context.sessions.has_crashed(row.id, row.epoch, context.now):
+        return Finding(
+            "It has no session: its process ended. Its connections were closed, and its ports refused new ones."
+        )
     if lost_epoch(context, row) is not None:
         return Finding("It has no session: its heartbeats are refused.")
     return Finding(f"It has no session: no heartbeat has arrived within the last {length}.")
+
+
+def _crash_detection(context: ExplainContext, row: BrokerRow) -> Iterator[Finding]:
+    """Whether a crash of this broker would be detected, and for which other brokers it would not."""
+    crashes = context.crashes
+    if crashes is None or row.id not in (unfenced := crashes.unfenced_brokers()):
+        return
+    host, ports = crashes.host_of(row.id), crashes.watched_ports(row.id)
+    if len(unfenced) == 1:
+        yield Finding("Crash detection does not apply to the only unfenced broker.")
+    elif ports:
+        yield Finding(f"Crash detection works for it, at port{'s'[: len(ports) != 1]} {numbers(ports)} of {host}.")
+    elif host is None:
+        yield Finding("Crash detection does not work for it yet: this controller has had no heartbeat from it.")
+    else:
+        yield Finding(
+            f"Crash detection does not work for it now: its heartbeats come from {host}, where no port that only this "
+            "broker has registered is known to accept connections. If that lasts, look for a firewall, NAT or a proxy."
+        )
+    if others := [other for other in unfenced if other != row.id and not crashes.watched_ports(other)]:
+        more = f" and {len(others) - BROKERS_MAX} more" if len(others) > BROKERS_MAX else ""
+        yield Finding(f"Other brokers without crash detection: {', '.join(map(str, others[:BROKERS_MAX]))}{more}.")
 
 
 def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> Iterator[Advice]:

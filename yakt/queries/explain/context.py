@@ -5,6 +5,7 @@ from typing import ClassVar, Protocol
 
 import msgspec
 
+from yakt.controller.crashes import CrashDetector
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.image.access import UNRESTRICTED, Viewer
@@ -36,6 +37,10 @@ class Sessions(Protocol):
 
     def left_s(self, broker_id: int, epoch: int, now: Instant) -> float:
         """Seconds until the broker's session ends; 0 if it has none."""
+        ...
+
+    def has_crashed(self, broker_id: int, epoch: int, now: Instant) -> bool:
+        """Whether the broker's process has ended within the last session timeout."""
         ...
 
 
@@ -72,6 +77,8 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     isr_history: IsrHistory | None = None
     """The past of the partition that is explained; None if it was not read."""
     refused: Mapping[int, RefusedBroker] = {}
+    crashes: CrashDetector | None = None
+    """None unless this node leads, and detects the crashes of brokers."""
 
     @property
     def sees_brokers(self) -> bool:

@@ -1,0 +1,318 @@
+"""Decides that a broker's process has ended, so that the broker can be fenced before its session times out.
+
+This module opens no socket. `yakt.server.crash_detection` tells it about the brokers' connections, and carries out its
+*probes*. A probe opens a TCP connection and closes it again without sending anything.
+
+Theory of operation. When a process ends, its kernel closes all of its connections and refuses new ones. A process that
+is slow, paused or cut off does neither. Each half of that evidence also has harmless causes: a restarted proxy closes
+connections, and a firewall refuses them. So both halves must appear together, at ports that worked just before. Each
+registered port of an unfenced broker is in one of these states:
+
+    UNPROVEN --- accepts ---> OPEN --- the broker closes its heartbeat connection ---> SUSPECT --- refuses ---> CLOSED
+
+- An UNPROVEN port is no evidence. It is probed with a backoff, because a broker listens only after it was unfenced.
+- An OPEN port is probed again after heartbeats. If it stops accepting while the broker lives, because of a new firewall
+  rule or a removed listener, it is UNPROVEN again.
+- A SUSPECT port is probed a few times, because the kernel closes the sockets of a process one by one. A refusal counts
+  only if the broker has no connection to this node left, not even the one on which it fetches the log.
+- Once all ports that were OPEN are CLOSED, the broker has crashed.
+
+Any doubt makes all ports of a broker UNPROVEN, which leaves the broker to its session timeout: a heartbeat on a new
+connection, a connection that this node closed itself, a SUSPECT port that does not refuse in time, and a stall of this
+node, after which heartbeats may be waiting unread. The results of the probes that are under way are then ignored.
+
+Probes go to the IP address that the heartbeats come from, so a registration cannot direct them to another machine. That
+address may belong to a proxy or a NAT gateway. Therefore a port that two brokers claim counts for neither, and if all
+brokers of one address or of the cluster disconnect together, the path to them is suspected instead of their processes.
+
+The evidence can still be wrong: a proxy that carries all connections from and to one broker ends just as that broker
+would. To limit the harm, at most half of the brokers are fenced early within one session timeout.
+
+Nothing here is replicated. Each leadership has its own detector, which starts without evidence.
+"""
+
+import math
+from collections import Counter
+from collections.abc import Callable, Hashable
+from enum import Enum, auto
+
+import attrs
+
+from yakt.controller.sessions import BrokerSessions
+from yakt.ids import Instant
+from yakt.image.state import State
+from yakt.metadata.by_hand import is_kafka_broker
+from yakt.metadata.settings import ControllerSettings
+
+PORTS_MAX = 16
+"""A broker that registers more ports than this is not probed."""
+PROBES_MAX = 16
+"""How many ports of each state are probed at once. So ports that time out cannot delay the detection of a crash."""
+RETRY_MIN_S, RETRY_MAX_S = 0.1, 60.0
+"""The bounds of the pause between the probes of an UNPROVEN port, which doubles each time."""
+REFRESH_MIN_S, REFRESHES_PER_S = 1.0, 50
+"""OPEN ports are probed again at most this often: for each port, and for all ports together."""
+SUSPECT_DELAYS_S = (0.02, 0.05, 0.1, 0.25, 0.5)
+"""When a SUSPECT port is probed, counted from the end of the heartbeat connection. The first delay gives a failing
+proxy the time to close the connections of its other brokers too."""
+SUSPECT_MAX_S = 2.0
+"""A later refusal does not count. This node is then overloaded, and may not have read the broker's next heartbeat."""
+TICK_S, STALL_S = 0.25, 1.0
+"""The detector asks to be called every TICK_S. A gap of more than STALL_S shows that this node has stalled."""
+
+
+class Outcome(Enum):
+    """The result of a probe. A timeout and all errors other than a refusal are UNKNOWN."""
+
+    ACCEPTED = auto()
+    REFUSED = auto()
+    UNKNOWN = auto()
+
+
+class PortState(Enum):
+    """What is known about a port; the module's docstring has a picture."""
+
+    UNPROVEN = auto()
+    OPEN = auto()
+    SUSPECT = auto()
+    CLOSED = auto()
+
+
+class Verdict(Enum):
+    """What was decided about a broker whose ports are all CLOSED. The values are for the node's log."""
+
+    CRASHED = "its connections were closed, and its ports refuse new ones"
+    SHARED_PATH = (
+        "all brokers at its address or in the cluster have disconnected, so a proxy or firewall may be at fault"
+    )
+    OVER_LIMIT = "at most half of the brokers are fenced early within one session timeout"
+
+
+@attrs.frozen(eq=False)
+class Probe:
+    """A request to connect to a port, not before `due_at`. `state` is the port's state at the time of the request."""
+
+    broker_id: int
+    host: str
+    port: int
+    state: PortState
+    due_at: float
+
+
+@attrs.define
+class _Port:
+    number: int
+    state: PortState = PortState.UNPROVEN
+    since: float = -math.inf
+    """When an OPEN port last accepted, or when a port became SUSPECT."""
+    retry_s: float = RETRY_MIN_S
+    probe: Probe | None = None
+    """The probe that is waiting or under way. The result of any other is ignored."""
+
+
+@attrs.define
+class _Broker:
+    id: int
+    epoch: int
+    host: str
+    ports: dict[int, _Port]
+    connection: Hashable | None = None
+    """The connection of the last heartbeat; None once it has ended."""
+
+
+class CrashDetector:
+    """Watches the brokers during one leadership, and ends the sessions of those that crash.
+
+    `is_connected(broker_id, epoch)` says whether that broker has any open connection to this node at this moment.
+    """
+
+    def __init__(
+        self,
+        state: State,
+        sessions: BrokerSessions,
+        settings: ControllerSettings,
+        is_connected: Callable[[int, int], bool],
+        now: Instant,
+    ) -> None:
+        self._state = state
+        self._sessions = sessions
+        self._settings = settings
+        self._is_connected = is_connected
+        self._brokers: dict[int, _Broker] = {}
+        self._claims: Counter[tuple[str, int]] = Counter()
+        """How many brokers claim each address and port."""
+        self._waiting: dict[Probe, None] = {}
+        """The probes that have not started, the oldest first."""
+        self._running: Counter[PortState] = Counter()
+        self._fenced_at: dict[int, float] = {}
+        """When each broker was last fenced early."""
+        self._called_at = self._ticked_at = now
+        self.deadline: float = now
+        """When `take_probes` must be called next. Any other call can make this earlier."""
+
+    def watched_ports(self, broker_id: int) -> list[int]:
+        """The ports at which a crash of this broker would be detected now; empty if it would not be."""
+        broker = self._brokers.get(broker_id)
+        if broker is None or not self._is_unfenced(broker.id, broker.epoch):
+            return []
+        ports = (port.number for port in broker.ports.values() if port.state is PortState.OPEN)
+        return [number for number in ports if self._claims[broker.host, number] == 1]
+
+    def host_of(self, broker_id: int) -> str | None:
+        """The IP address that the heartbeats of an unfenced broker come from; None if none has arrived."""
+        broker = self._brokers.get(broker_id)
+        return None if broker is None else broker.host
+
+    # --- events -------------------------------------------------------------------------------------------------------
+
+    def note_heartbeat(self, broker_id: int, epoch: int, connection: Hashable, host: str, now: Instant) -> None:
+        """An authorized heartbeat has arrived on `connection`, from the IP address `host`."""
+        self._note_time(now)
+        if self._sessions.has_crashed(broker_id, epoch, now) and self._is_connected(broker_id, epoch):
+            self._sessions.retract_crash(broker_id)
+        row = self._state.brokers.get(broker_id)
+        if row is None or not self._is_unfenced(broker_id, epoch):
+            return
+        numbers = {point.port for point in row.end_points if point.port} if len(row.end_points) <= PORTS_MAX else set()
+        broker = self._brokers.get(broker_id)
+        if broker is None or (broker.epoch, broker.host, broker.ports.keys()) != (epoch, host, numbers):
+            self._forget(broker_id)
+            ports = {number: _Port(number) for number in sorted(numbers)}
+            broker = self._brokers[broker_id] = _Broker(broker_id, epoch, host, ports)
+            self._claims.update((host, number) for number in numbers)
+        if broker.connection != connection:
+            broker.connection = connection
+            self._doubt(broker)
+        refresh_s = max(REFRESH_MIN_S, len(self._claims) / REFRESHES_PER_S)
+        for port in broker.ports.values():
+            if port.probe is None and (port.state is PortState.UNPROVEN or now - port.since >= refresh_s):
+                self._schedule(broker, port, now)
+
+    def note_disconnect(self, broker_id: int, connection: Hashable, now: Instant, *, by_broker: bool) -> None:
+        """A connection of this broker has ended. `by_broker` is false if this node has closed it."""
+        self._note_time(now)
+        broker = self._brokers.get(broker_id)
+        if broker is None:
+            return
+        if not by_broker:
+            self._doubt(broker)
+        if broker.connection == connection:
+            broker.connection, watched = None, self.watched_ports(broker_id)
+            for port in broker.ports.values():
+                self._reset(port)
+                if port.number in watched:
+                    port.state, port.since = PortState.SUSPECT, now
+                    self._schedule(broker, port, now + SUSPECT_DELAYS_S[0])
+
+    def take_probes(self, now: Instant) -> list[Probe]:
+        """The probes to start now. The result of each must be reported with `note_outcome`."""
+        self._note_time(now)
+        if now >= self._ticked_at + TICK_S:
+            self._ticked_at = now
+            for broker in [one for one in self._brokers.values() if not self._is_unfenced(one.id, one.epoch)]:
+                self._forget(broker.id)
+        self.deadline, taken = self._ticked_at + TICK_S, []
+        for probe in self._waiting:
+            if probe.due_at > now:
+                self.deadline = min(self.deadline, probe.due_at)
+            elif self._running[probe.state] < PROBES_MAX:
+                self._running[probe.state] += 1
+                taken.append(probe)
+        for probe in taken:
+            del self._waiting[probe]
+        return taken
+
+    def note_outcome(self, probe: Probe, outcome: Outcome, now: Instant) -> Verdict | None:
+        """A probe has finished. Returns a verdict if it completes the evidence; with CRASHED, the session has ended."""
+        self._note_time(now)
+        if self._running[probe.state] == PROBES_MAX:
+            self.deadline = now
+        self._running[probe.state] -= 1
+        broker = self._brokers.get(probe.broker_id)
+        port = None if broker is None else broker.ports.get(probe.port)
+        if broker is None or port is None or port.probe is not probe:
+            return None
+        port.probe = None
+        if port.state is PortState.SUSPECT:
+            return self._note_suspect(broker, port, outcome, now)
+        if not self._is_connected(broker.id, broker.epoch):
+            return None  # The broker may just have crashed, so this says nothing about the port of the live broker.
+        if outcome is Outcome.ACCEPTED:
+            port.state, port.since, port.retry_s = PortState.OPEN, now, RETRY_MIN_S
+        else:
+            port.state = PortState.UNPROVEN
+            self._schedule(broker, port, now + port.retry_s)
+            port.retry_s = min(2 * port.retry_s, RETRY_MAX_S)
+        return None
+
+    # --- the decision -------------------------------------------------------------------------------------------------
+
+    def _note_suspect(self, broker: _Broker, port: _Port, outcome: Outcome, now: Instant) -> Verdict | None:
+        if now - port.since > SUSPECT_MAX_S or not self._is_unfenced(broker.id, broker.epoch):
+            self._doubt(broker)
+        elif outcome is Outcome.REFUSED and not self._is_connected(broker.id, broker.epoch):
+            port.state = PortState.CLOSED
+            if all(other.state is not PortState.SUSPECT for other in broker.ports.values()):
+                return self._judge(broker, now)
+        elif later := [port.since + delay_s for delay_s in SUSPECT_DELAYS_S if port.since + delay_s > now]:
+            self._schedule(broker, port, later[0])
+        else:
+            self._doubt(broker)
+        return None
+
+    def _judge(self, broker: _Broker, now: Instant) -> Verdict:
+        """Decide about a broker that looks dead, in view of the other brokers."""
+        others = [one for one in self._brokers.values() if one is not broker and self._is_unfenced(one.id, one.epoch)]
+        witnesses = [one for one in others if one.host == broker.host] or others
+        if witnesses and not any(self._is_connected(one.id, one.epoch) for one in witnesses):
+            return Verdict.SHARED_PATH
+        since = now - self._settings.broker_session_timeout_ms / 1000
+        self._fenced_at = {broker_id: at for broker_id, at in self._fenced_at.items() if at > since}
+        early = {broker.id, *self._fenced_at}
+        if 2 * len(early) > len(early.union(self.unfenced_brokers())):
+            return Verdict.OVER_LIMIT
+        self._fenced_at[broker.id] = now
+        self._sessions.end_by_crash(broker.id, now)
+        return Verdict.CRASHED
+
+    def unfenced_brokers(self) -> list[int]:
+        """The ids of the Kafka brokers that are neither fenced nor about to be."""
+        rows = (row for row in self._state.brokers.rows() if self._is_unfenced(row.id, row.epoch))
+        return sorted(row.id for row in rows if is_kafka_broker(row, self._settings.cluster_id))
+
+    def _is_unfenced(self, broker_id: int, epoch: int) -> bool:
+        row = self._state.brokers.get(broker_id)
+        if row is None or row.epoch != epoch or row.fenced:
+            return False
+        return self._sessions.get(broker_id, epoch) is not None
+
+    # --- bookkeeping --------------------------------------------------------------------------------------------------
+
+    def _note_time(self, now: Instant) -> None:
+        if now - self._called_at > STALL_S:
+            for broker in self._brokers.values():
+                self._doubt(broker)
+        self._called_at = now
+
+    def _schedule(self, broker: _Broker, port: _Port, due_at: float) -> None:
+        port.probe = Probe(broker.id, broker.host, port.number, port.state, due_at)
+        self._waiting[port.probe] = None
+        self.deadline = min(self.deadline, due_at)
+
+    def _reset(self, port: _Port) -> None:
+        if port.probe is not None:
+            self._waiting.pop(port.probe, None)
+        port.state, port.probe = PortState.UNPROVEN, None
+
+    def _doubt(self, broker: _Broker) -> None:
+        """Discard the evidence about a broker. Its next heartbeat starts the probes again."""
+        for port in broker.ports.values():
+            self._reset(port)
+
+    def _forget(self, broker_id: int) -> None:
+        if (broker := self._brokers.pop(broker_id, None)) is not None:
+            self._doubt(broker)
+            for number in broker.ports:
+                self._claims[broker.host, number] -= 1
+                if not self._claims[broker.host, number]:
+                    del self._claims[broker.host, number]
