@@ -419,7 +419,7 @@ class ActiveController:
         try:
             if self._hashes.is_sharing:
                 writer.write_own(self._hashes.share_piece(), "repeated, because Kafka may not have preserved it")
-            elif now >= self._hashes.deadline:
+            elif self._hashes.is_due(now):
                 writer.write([self._hashes.report(context.next_offset, now)], NO_TAG)
             if writer.wrote_at + IDLE_S <= min(now, self._observed_until):
                 writer.write([NoOpRecord()], NO_TAG)

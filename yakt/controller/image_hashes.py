@@ -31,6 +31,9 @@ class ImageHashes:
         self._delta = delta
         self._reported = delta.image.hash_agreed
         self._due_at = Instant(now + INTERVAL_S)
+        self._has_differed = False
+        """Whether the hash was seen to differ from the last report. The driver asks for `deadline` six times for a lone
+        write, and this saves computing the hash each time."""
         self._pending: deque[tuple[int, int]] = deque()
         """Reports that are not committed: the offset below which each hash holds, and the hash."""
         check = delta.image.hash_check
@@ -41,10 +44,16 @@ class ImageHashes:
 
     @property
     def deadline(self) -> Instant:
-        """When the next report is due; infinity if there is nothing to report."""
+        """When the next report may be due; infinity if there is nothing to report."""
         if self.is_sharing:
             return Instant(0.0)  # at once
-        return self._due_at if self._delta.hash != self._reported else Instant(math.inf)
+        self._has_differed = self._has_differed or self._delta.hash != self._reported
+        return self._due_at if self._has_differed else Instant(math.inf)
+
+    def is_due(self, now: Instant) -> bool:
+        """Whether to `report` now. The hash is compared again, because a change may have been undone."""
+        self._has_differed = False
+        return now >= self.deadline
 
     def share_piece(self) -> list[Record]:
         """The next records that are written again. Call this until `is_sharing` is false."""
@@ -54,7 +63,7 @@ class ImageHashes:
 
     def report(self, offset: int, now: Instant) -> NoOpRecord:
         """The record that reports the present hash, to be written at `offset`."""
-        self._reported = self._delta.hash
+        self._reported, self._has_differed = self._delta.hash, False
         self._due_at = Instant(now + INTERVAL_S)
         self._pending.append((offset, self._reported))
         return image_hash_record(ImageHashTag(HASH_FORM, offset, self._reported, self._delta.optional_hash))
