@@ -5,7 +5,8 @@ partitions at the same time, in separate processes and with their default settin
 the longest time between two acknowledgements of one partition.
 
 1. The brokers are killed in turn (SIGKILL), each at a random phase of its heartbeats. Before the next kill, the broker
-   is back in sync and leads its partitions again.
+   is back in sync and leads its partitions again. Kills are more than a session timeout apart, because crash detection
+   fences only one of three brokers early within that time.
 2. A broker is suspended for 5 s (SIGSTOP). It was fenced if its partitions then have other leaders.
 3. A broker is suspended and never resumed. The partitions that it follows wait until it is fenced. For those that it
    leads, a producer also waits for its own timeouts. To save time, the next row's processes start during that second
@@ -62,7 +63,7 @@ async def wait_random_phase(cluster: LoadedCluster, setup: Setup) -> None:
     await trio.sleep(REST_S + random.uniform(0, setup.heartbeat_ms / 1000))
 
 
-async def crash(cluster: LoadedCluster, broker_id: int) -> list[Pause]:
+async def crash(cluster: LoadedCluster, setup: Setup, broker_id: int) -> list[Pause]:
     since = time.time()
     await cluster.servers.kill(broker_id)
     await cluster.wait_writes()
@@ -70,6 +71,7 @@ async def crash(cluster: LoadedCluster, broker_id: int) -> list[Pause]:
     pauses = cluster.pauses(since)
     cluster.servers.start(broker_id)
     await cluster.servers.wait_serving(broker_id)
+    await trio.sleep(max(0, since + setup.session_ms / 1000 - time.time()))
     return pauses
 
 
@@ -152,7 +154,7 @@ class Benchmark:
         brokers, since, cpu_s = cycle(cluster.servers.brokers), time.monotonic(), cluster.load_cpu_s()
         for _ in range(self._arguments.kills):
             await wait_random_phase(cluster, setup)
-            java, librdkafka = pauses = await crash(cluster, broker_id := next(brokers))
+            java, librdkafka = pauses = await crash(cluster, setup, broker_id := next(brokers))
             result.crashes.append(pauses)
             self._say(setup, f"broker {broker_id} was killed: Java waited {java}, and librdkafka {librdkafka}")
         await wait_random_phase(cluster, setup)

@@ -126,11 +126,10 @@ async def describe(admin: AdminClient) -> list:
 @asynccontextmanager
 async def loaded_cluster(setup: Setup, directory: Path) -> AsyncIterator[LoadedCluster]:
     """Start all processes, wait until the producers write, and kill the processes at the end."""
-    configs, ports = for_brokers(dev_configs(directory, nodes=3, base_port=0), len(SHARED))
+    nodes = dev_configs(directory, nodes=3, base_port=0)
+    configs, ports = for_brokers(nodes, len(SHARED), detect_crashes=setup.detects_crashes)
     # Automatic elections are off on both sides, so that a leader changes only when its broker is fenced.
     settings = {"broker_session_timeout_ms": setup.session_ms, "auto_leader_rebalance": False}
-    if setup.detects_crashes:
-        settings["detect_broker_crashes"] = True
     configs = [attrs.evolve(one, http=None, controller=attrs.evolve(one.controller, **settings)) for one in configs]
     async with trio.open_nursery() as nursery, open_cluster(configs, directory, _report) as servers:
         controllers = list(servers.nodes.values())
