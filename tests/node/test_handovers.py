@@ -102,6 +102,16 @@ def test_a_dead_broker_is_fenced_without_an_election_while_another_is_alive(inte
     assert codes(cluster) == []
 
 
+@pytest.mark.parametrize(("seconds", "expected"), [(0, ([1, 2], {11})), (SESSION_S, ([1], {11, 12}))])
+def test_a_broker_that_looked_crashed_counts_towards_a_handover_if_the_other_falls_silent_with_it(seconds, expected):
+    cluster = started()
+    driver = cluster.elect().driver
+    driver.loader.active.sessions.end_by_crash(11, driver.environment.now())
+    driver.end_turn()
+    run(cluster, seconds, (12,))
+    assert run(cluster, SESSION_S + 5, (12,), unreachable={1}) == expected
+
+
 def test_the_crash_of_the_only_broker_causes_no_election():
     assert run(started(brokers=(11,)), SESSION_S + 2) == ([1], {11})
 

@@ -6,23 +6,32 @@ import socket
 import subprocess
 import sys
 from contextlib import ExitStack, asynccontextmanager
+from unittest.mock import Mock
 
 import attrs
 import pytest
 import trio
 
+from tests.controller.cluster import Cluster
+from tests.controller.kafka_commands import register
+from tests.kafka.harness import running_server
+from tests.kafka.requests import fetching
 from tests.server.listening_brokers import ListeningBroker, Port, run_proxy
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
+from tests.support.releases import check_out, run_release
 from yakt.config.settings import Listener
 from yakt.controller.crashes import STALL_S, SUSPECT_DELAYS_S, Outcome
-from yakt.kafka import apis
+from yakt.image.access import AccessRules
+from yakt.kafka import apis, codec
+from yakt.kafka.authorization import Authorizer
 from yakt.kafka.client import KafkaError
+from yakt.kafka.dispatch import Dispatcher, DispatcherSettings
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages.brokers import BrokerHeartbeatRequest, BrokerRegistrationRequest
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.net.address import Address
-from yakt.server.crash_detection import ip_address_of, probe_port
+from yakt.server.crash_detection import CrashDetection, ip_address_of, probe_port
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only on Linux does a bound port refuse connections")
 WORKS, DOES_NOT_WORK = "Crash detection works for it, at ports", "Crash detection does not work for it now"
@@ -234,6 +243,64 @@ async def test_a_failover_gets_no_broker_fenced_and_the_next_leader_detects_cras
         await scene.beat_until(WORKS)
         scene.brokers[2].crash()
         await scene.wait_fenced(scene.brokers[2])
+
+
+@with_nodes
+@pytest.mark.external
+async def test_release_0_4_0_reads_the_reason_of_an_early_fencing(tmp_path, tmp_path_factory):
+    sources = check_out("53bb25c1", tmp_path_factory.mktemp("release"))
+    async with running(tmp_path) as scene:
+        await scene.beat_until(WORKS)
+        scene.brokers[0].crash()
+        await scene.wait_fenced(scene.brokers[0])
+    command = run_release(sources, "open", str(scene.leader.config.node.data), "history", "broker/11")
+    assert b"the process of broker 11 ended" in (await trio.run_process(command, capture_stdout=True)).stdout
+
+
+@pytest.mark.parametrize(("principal", "is_seen"), [("User:broker", True), ("User:stranger", False), ("", False)])
+async def test_only_authorized_heartbeats_and_fetches_reach_the_detection(principal, is_seen):
+    async with running_server() as server:
+        watch, authorizer = Mock(), Authorizer(AccessRules(frozenset({"User:broker"}), False), True)
+        settings = DispatcherSettings(
+            node_id=1,
+            cluster_id=server.cluster_id,
+            find_address=server.find_address,
+            authorizer=authorizer,
+            watch=watch,
+        )
+        for api, version, body in (
+            (apis.BROKER_HEARTBEAT, 1, BrokerHeartbeatRequest(11, 5)),
+            (apis.FETCH, 17, fetching(0, 0, 0)),
+        ):
+            dispatcher = Dispatcher(server.service, settings, "127.0.0.1:5", Mock(), principal)
+            dispatcher.has_given_up = lambda: False
+            await dispatcher.answer(codec.decode_header(codec.encode_request(api, version, 1, "", body)), body)
+        assert watch.call_count == (2 if is_seen else 0)
+
+
+@pytest.mark.parametrize("keeps_leading", [True, False])
+async def test_a_probe_counts_only_in_the_leadership_that_started_it(monkeypatch, autojump_clock, keeps_leading):
+    cluster, driver, dead = Cluster(), Mock(), set()
+    driver.loader.active, driver.environment.now = cluster.active, lambda: cluster.now + trio.current_time()
+
+    async def probe(host, port):
+        if dead and not keeps_leading:
+            driver.loader.active = None
+        return Outcome.REFUSED if dead else Outcome.ACCEPTED
+
+    monkeypatch.setattr("yakt.server.crash_detection.probe_port", probe)
+    detection = CrashDetection(driver, cluster.settings)
+    connections = {n: detection.watch(f"127.0.0.{n}:5", lambda n=n: n in dead) for n in (1, 2)}
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(detection.run)
+        for number, connection in connections.items():
+            connection.note_broker(number, register(cluster, number, (cluster.new_uuid(),)))
+        await trio.sleep(1)
+        dead.add(1)
+        connections[1].close()
+        await trio.sleep(0.1)
+        nursery.cancel_scope.cancel()
+    assert [session.broker_id for session in cluster.active.sessions.take_crashed()] == ([1] if keeps_leading else [])
 
 
 # --- single probes

@@ -262,23 +262,24 @@ class CrashDetector:
 
     def _judge(self, broker: _Broker, now: Instant) -> Verdict:
         """Decide about a broker that looks dead, in view of the other brokers."""
-        others = [one for one in self._brokers.values() if one is not broker and self._is_unfenced(one.id, one.epoch)]
-        witnesses = [one for one in others if one.host == broker.host] or others
-        if witnesses and not any(self._is_connected(one.id, one.epoch) for one in witnesses):
+        unfenced = self.unfenced_brokers()
+        others = [other for other in unfenced if other != broker.id]
+        witnesses = [other for other in others if self.host_of(other) == broker.host] or others
+        if witnesses and not any(self._is_connected(other, unfenced[other]) for other in witnesses):
             return Verdict.SHARED_PATH
         since = now - self._settings.broker_session_timeout_ms / 1000
         self._fenced_at = {broker_id: at for broker_id, at in self._fenced_at.items() if at > since}
         early = {broker.id, *self._fenced_at}
-        if 2 * len(early) > len(early.union(self.unfenced_brokers())):
+        if 2 * len(early) > len(early.union(unfenced)):
             return Verdict.OVER_LIMIT
         self._fenced_at[broker.id] = now
         self._sessions.end_by_crash(broker.id, now)
         return Verdict.CRASHED
 
-    def unfenced_brokers(self) -> list[int]:
-        """The ids of the Kafka brokers that are neither fenced nor about to be."""
+    def unfenced_brokers(self) -> dict[int, int]:
+        """The Kafka brokers that are neither fenced nor about to be: their epochs by id."""
         rows = (row for row in self._state.brokers.rows() if self._is_unfenced(row.id, row.epoch))
-        return sorted(row.id for row in rows if is_kafka_broker(row, self._settings.cluster_id))
+        return {row.id: row.epoch for row in rows if is_kafka_broker(row, self._settings.cluster_id)}
 
     def _is_unfenced(self, broker_id: int, epoch: int) -> bool:
         row = self._state.brokers.get(broker_id)

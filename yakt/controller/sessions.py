@@ -8,6 +8,9 @@ with a long replay has not read the heartbeats that arrived meanwhile. The leade
 every `check_interval_s`. Of a longer gap between two checks, twice that interval counts, and the rest is added to every
 session. So a broker that keeps sending heartbeats is never fenced because the leader is overloaded, and a dead one is
 fenced later by as long as the leader was paused.
+
+A session also ends when `yakt.controller.crashes` finds that the broker's process has ended. That is remembered for the
+length of a session, so that a heartbeat which was still queued does not unfence the dead broker.
 """
 
 import heapq

@@ -54,6 +54,8 @@ class CrashDetection:
         self._connections: dict[int, set[_Connection]] = {}
         self._sleep = trio.CancelScope()
         self._wakes_at = math.inf
+        if (active := driver.loader.active) is not None:
+            active.crashes = None  # If the listener was restarted, that detector knows only the old connections.
 
     def watch(self, address: str, has_hung_up: Callable[[], bool]) -> _Connection:
         """Start to track a connection from the client at `address`, which is `host:port`."""

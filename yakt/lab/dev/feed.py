@@ -1,5 +1,6 @@
-"""The live feed: prints each metadata change, new active controller and repair, while nodes stop and start."""
+"""The live feed: prints each metadata change, new active controller, repair and detected crash of a broker."""
 
+import re
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import aclosing
 from functools import partial
@@ -23,6 +24,7 @@ POLL_S = 0.1
 """How often to poll STATUS, which is the only source of a node's role."""
 ANSWER_S = 1.0
 RETRY_S = 0.1
+_CRASH = re.compile(r"\] a broker's process has ended: fencing it +broker=(\d+)")
 
 
 @attrs.define(eq=False)
@@ -41,7 +43,7 @@ class Feed:
         """Follow the role of each node, and the changes of the metadata."""
         async with trio.open_nursery() as nursery:
             for node in self.cluster.nodes.values():
-                node.on_line = partial(self._report_repair, node)
+                node.on_line = partial(self._report_log_line, node)
                 nursery.start_soon(self._follow_role, node)
             nursery.start_soon(self._follow_changes)
 
@@ -57,9 +59,11 @@ class Feed:
         serving = [node for node in self.cluster.nodes.values() if node.state == "serving"]
         return next((node for node in serving if node.id in self.leadership.statuses), next(iter(serving), None))
 
-    def _report_repair(self, node: NodeProcess, line: str) -> None:
+    def _report_log_line(self, node: NodeProcess, line: str) -> None:
         if (news := repair_news(line, node.config.node.data)) is not None:
             self.report(f"{node.name}: {printable(news)}")
+        elif crash := _CRASH.search(line):
+            self.report(f"{node.name} has detected that broker {crash[1]} crashed, and does not wait for its session")
 
     # --- roles
 

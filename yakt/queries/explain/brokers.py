@@ -173,7 +173,7 @@ def _crash_detection(context: ExplainContext, row: BrokerRow) -> Iterator[Findin
             f"Crash detection does not work for it now: its heartbeats come from {host}, where no port that only this "
             "broker has registered is known to accept connections. If that lasts, look for a firewall, NAT or a proxy."
         )
-    if others := [other for other in unfenced if other != row.id and not crashes.watched_ports(other)]:
+    if others := [other for other in sorted(unfenced) if other != row.id and not crashes.watched_ports(other)]:
         more = f" and {len(others) - BROKERS_MAX} more" if len(others) > BROKERS_MAX else ""
         yield Finding(f"Other brokers without crash detection: {', '.join(map(str, others[:BROKERS_MAX]))}{more}.")
 

@@ -1,0 +1,305 @@
+"""The crash detector and a real controller, among modelled brokers and on a virtual clock."""
+
+import random
+from collections import Counter
+
+import attrs
+import pytest
+
+from tests.controller.cluster import SESSION_S, Cluster
+from yakt.controller import crashes
+from yakt.controller.crashes import CrashDetector, Outcome, PortState
+from yakt.controller.registrations import FEATURES
+from yakt.metadata.commands import HeartbeatBroker, RegisterKafkaBroker
+from yakt.metadata.records import BrokerEndpoint
+
+ACCEPTED, REFUSED, UNKNOWN = Outcome
+
+
+@attrs.define
+class Broker:
+    id: int
+    host: str
+    ports: tuple
+    epoch: int = -1
+    connection: object = None
+    is_fetching: bool = False
+
+
+class World:
+    """`answers` says how each address and port responds to a probe. `early` lists the brokers fenced early."""
+
+    def __init__(self, count, seed=0, hosts=None):
+        self.random, self.cluster = random.Random(seed), Cluster()
+        self.brokers = [Broker(n, f"host{n % (hosts or count)}", (9000 + n, 19000 + n)) for n in range(count)]
+        self.answers, self.early, self.probes, self.latency_s = {}, [], [], 0.0
+        self.fail_over()
+        for broker in self.brokers:
+            self.start(broker)
+
+    def fail_over(self):
+        cluster = self.cluster
+        cluster.lead()
+        self.detector = CrashDetector(
+            cluster.image, cluster.active.sessions, cluster.settings, self.is_connected, self.now
+        )
+        self.under_way = {}
+        for broker in self.brokers:
+            broker.connection, broker.is_fetching = None, False
+
+    @property
+    def now(self):
+        return self.cluster.now
+
+    def is_connected(self, broker_id, epoch):
+        return self.brokers[broker_id].connection is not None or self.brokers[broker_id].is_fetching
+
+    def fenced(self):
+        return {row.id for row in self.cluster.image.brokers.rows() if row.fenced}
+
+    def start(self, broker):
+        cluster, points = self.cluster, tuple(BrokerEndpoint(f"L{port}", "elsewhere", port, 0) for port in broker.ports)
+        command = RegisterKafkaBroker(
+            broker.id, cluster.settings.cluster_id, cluster.new_uuid(), points, FEATURES, None, (cluster.new_uuid(),)
+        )
+        broker.epoch = cluster.do(command)["epoch"]
+        self.answer(broker, ACCEPTED)
+        self.beat(broker)
+
+    def beat(self, *brokers):
+        for broker in brokers:
+            broker.connection, broker.is_fetching = broker.connection or object(), True
+            self.detector.note_heartbeat(broker.id, broker.epoch, broker.connection, broker.host, self.now)
+            self.cluster.do(HeartbeatBroker(broker.id, broker.epoch))
+            self.detector.note_heartbeat(broker.id, broker.epoch, broker.connection, broker.host, self.now)
+
+    def answer(self, broker, outcome, ports=None):
+        self.answers.update({(broker.host, port): outcome for port in ports or broker.ports})
+
+    def disconnect(self, broker, *, by_broker=True, is_fetching=False):
+        connection, broker.connection, broker.is_fetching = broker.connection, None, is_fetching
+        self.detector.note_disconnect(broker.id, connection, self.now, by_broker=by_broker)
+
+    def crash(self, *brokers):
+        for broker in brokers:
+            self.answer(broker, REFUSED)
+            self.disconnect(broker)
+
+    def wait(self, seconds):
+        """Carry out the probes, as the shell does. No broker sends a heartbeat."""
+        end, detector = self.now + seconds, self.detector
+        while (due := min([detector.deadline, *(at for at, _ in self.under_way.values())])) <= end:
+            self.cluster.wait(max(0.0, due - self.now) + 1e-9)
+            for probe, (at, outcome) in list(self.under_way.items()):
+                if at <= self.now:
+                    del self.under_way[probe]
+                    if detector.note_outcome(probe, outcome, self.now) is crashes.Verdict.CRASHED:
+                        self.early.append(probe.broker_id)
+            for probe in detector.take_probes(self.now) if detector.deadline <= self.now else ():
+                outcome = self.answers[probe.host, probe.port]  # A probe of any other address fails the test.
+                takes_s = 0.5 if outcome is UNKNOWN else self.latency_s + self.random.uniform(0, 0.005)
+                self.under_way[probe] = self.now + takes_s, outcome
+                self.probes.append(probe)
+                assert max(Counter(one.state for one in self.under_way).values()) <= crashes.PROBES_MAX
+        self.cluster.wait(max(0.0, end - self.now))
+
+    def run(self, rounds):
+        """The connected brokers send a heartbeat every 2 s."""
+        for _ in range(rounds):
+            self.beat(*(broker for broker in self.brokers if broker.connection))
+            self.wait(2)
+
+
+# --- what can make a live broker look dead
+
+
+def pause(world, broker):
+    world.answer(broker, world.random.choice([ACCEPTED, UNKNOWN]))
+    world.wait(3)
+
+
+def lost_connections(world, broker):
+    world.answer(broker, world.random.choice([ACCEPTED, UNKNOWN]))
+    world.disconnect(broker)
+
+
+def lost_connections_and_later_a_firewall(world, broker):
+    world.disconnect(broker)
+    world.wait(0.6)
+    world.answer(broker, REFUSED)
+
+
+def firewall_and_later_lost_connections(world, broker):
+    world.answer(broker, REFUSED)
+    world.run(world.random.randint(1, 3))
+    world.disconnect(broker)
+
+
+def firewall_and_slow_heartbeat(world, broker):
+    world.answer(broker, REFUSED)
+    world.disconnect(broker, is_fetching=True)
+
+
+def firewall_and_connection_closed_by_the_node(world, broker):
+    world.answer(broker, REFUSED)
+    world.disconnect(broker, by_broker=False)
+
+
+def firewall_and_quick_reconnections(world, broker):
+    world.latency_s = 0.2
+    world.crash(broker)
+    world.wait(world.random.uniform(0, 0.2))
+    world.beat(broker)
+    broker.connection, broker.is_fetching = None, False  # The node has not yet noticed that these have ended too.
+
+
+def firewall_and_stalled_node(world, broker):
+    world.cluster.now += world.random.uniform(1.1, 3)
+    world.crash(broker)
+
+
+def firewall_and_overloaded_node(world, broker):
+    world.latency_s = 2.1
+    world.crash(broker)
+
+
+def firewall_and_stale_heartbeat(world, broker):
+    watched, other = world.detector.watched_ports(broker.id), object()
+    world.answer(broker, REFUSED)
+    world.detector.note_heartbeat(broker.id, broker.epoch - 1, other, "stranger", world.now)
+    world.detector.note_disconnect(broker.id, other, world.now, by_broker=True)
+    assert world.detector.watched_ports(broker.id) == watched
+
+
+def removed_listener_and_lost_connections(world, broker):
+    world.answer(broker, REFUSED, [world.random.choice(broker.ports)])
+    world.disconnect(broker)
+
+
+def proxy_in_front_of_several_brokers(world, broker):
+    neighbours = [one for one in world.brokers if one.host == broker.host]
+    for one in neighbours if len(neighbours) > 1 else world.brokers:
+        world.crash(one)
+        world.wait(0.002)
+
+
+def failover_and_proxy(world, broker):
+    world.fail_over()
+    world.beat(broker)
+    world.wait(world.random.uniform(0, 0.1))
+    world.crash(broker)
+
+
+MISHAPS = [
+    pause, lost_connections, lost_connections_and_later_a_firewall, firewall_and_later_lost_connections,
+    firewall_and_slow_heartbeat, firewall_and_connection_closed_by_the_node, firewall_and_quick_reconnections,
+    firewall_and_stalled_node, firewall_and_overloaded_node, firewall_and_stale_heartbeat,
+    removed_listener_and_lost_connections, proxy_in_front_of_several_brokers, failover_and_proxy,
+]  # fmt: skip
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_crashed_brokers_are_fenced_within_a_second_and_live_ones_never(seed):
+    chance = random.Random(seed)
+    world = World(chance.randint(2, 7), seed, hosts=chance.choice([1, 2, None]))
+    for mishap in chance.sample([*MISHAPS, None, None, None], len(MISHAPS) + 3):
+        world.run(5)
+        broker = chance.choice(world.brokers)
+        if mishap is None:
+            if chance.random() < 0.5:  # A routine probe is refused before the node notices the closed connection.
+                world.beat(broker)
+                connection, broker.connection, broker.is_fetching = broker.connection, None, False
+                world.answer(broker, REFUSED)
+                world.wait(0.01)
+                broker.connection = connection
+            world.disconnect(broker)
+            for port in broker.ports:  # The kernel closes the sockets one by one.
+                world.wait(chance.uniform(0, 0.2))
+                world.answer(broker, REFUSED, [port])
+            world.wait(0.6)
+            assert (world.early, world.fenced()) == ([broker.id], {broker.id})
+            world.early.clear()
+            world.start(broker)
+        else:
+            mishap(world, broker)
+            world.wait(2.5)
+            assert (world.early, world.fenced()) == ([], set()), mishap.__name__
+            world.latency_s = 0.0
+            for one in world.brokers:
+                world.answer(one, ACCEPTED)
+                world.beat(one)
+
+
+@pytest.mark.parametrize("count", [1, 2, 3, 6, 7])
+def test_at_most_half_of_the_brokers_are_fenced_early_and_the_others_when_their_sessions_end(count):
+    world = World(count)
+    world.run(1)
+    for broker in world.brokers:
+        world.crash(broker)
+        world.wait(0.1)
+    assert world.fenced() == set(range(count // 2))
+    world.wait(SESSION_S)
+    assert (len(world.early), len(world.fenced())) == (count // 2, count)
+
+
+def test_a_queued_heartbeat_does_not_unfence_a_crashed_broker_but_a_new_one_does():
+    world = World(3)
+    world.run(1)
+    broker = world.brokers[0]
+    world.crash(broker)
+    world.wait(0.1)
+    world.detector.note_heartbeat(broker.id, broker.epoch, "a closed connection", broker.host, world.now)
+    assert world.cluster.do(HeartbeatBroker(broker.id, broker.epoch))["fenced"]
+    assert world.fenced() == {0}
+    world.beat(broker)
+    assert world.fenced() == set()
+
+
+def test_a_controlled_shutdown_is_no_crash():
+    world = World(3)
+    world.run(1)
+    broker = world.brokers[0]
+    world.crash(broker)
+    assert world.cluster.do(HeartbeatBroker(broker.id, broker.epoch, shutdown=True))["shutdown"]
+    world.wait(1)
+    assert world.early == []
+
+
+def test_a_port_that_two_brokers_claim_counts_for_neither():
+    world = World(3, hosts=1)
+    behind_nat = Broker(3, "host0", world.brokers[0].ports)
+    world.brokers.append(behind_nat)
+    world.start(behind_nat)
+    world.run(1)
+    world.crash(behind_nat)
+    world.wait(1)
+    assert (world.early, world.detector.watched_ports(0)) == ([], [])
+    world.run(5)
+    world.answer(world.brokers[0], ACCEPTED)
+    world.run(5)
+    assert world.detector.watched_ports(0) == [9000, 19000]
+
+
+def test_an_unreachable_port_is_probed_ever_more_rarely_and_the_other_port_suffices():
+    world = World(2)
+    world.answer(world.brokers[0], UNKNOWN, [19000])
+    world.run(100)
+    assert 10 <= sum(probe.port == 19000 for probe in world.probes) <= 13
+    world.answer(world.brokers[0], REFUSED, [9000])
+    world.disconnect(world.brokers[0])
+    world.wait(0.1)
+    assert world.fenced() == {0}
+
+
+def test_after_a_failover_probes_are_bounded_and_those_that_hang_do_not_delay_a_detection():
+    world = World(100)
+    world.fail_over()
+    for broker in world.brokers[60:]:
+        world.answer(broker, UNKNOWN)
+    world.beat(*world.brokers)
+    world.wait(0.2)
+    world.crash(world.brokers[59])
+    world.wait(0.1)
+    assert world.fenced() == {59}
+    world.run(5)
+    assert 0 < sum(probe.state is PortState.OPEN for probe in world.probes) <= 3 * 120
