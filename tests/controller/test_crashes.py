@@ -153,6 +153,17 @@ def firewall_and_quick_reconnections(world, broker):
     broker.connection, broker.is_fetching = None, False  # The node has not yet noticed that these have ended too.
 
 
+def refusals_that_arrive_after_the_firewall_is_gone(world, broker):
+    world.latency_s = 0.4
+    world.crash(broker)
+    world.wait(0.1)
+    world.latency_s = 0.0
+    world.answer(broker, ACCEPTED)
+    world.beat(broker)
+    world.wait(0.1)
+    world.disconnect(broker)
+
+
 def firewall_and_stalled_node(world, broker):
     world.cluster.now += world.random.uniform(1.1, 3)
     world.crash(broker)
@@ -195,6 +206,7 @@ MISHAPS = [
     firewall_and_slow_heartbeat, firewall_and_connection_closed_by_the_node, firewall_and_quick_reconnections,
     firewall_and_stalled_node, firewall_and_overloaded_node, firewall_and_stale_heartbeat,
     removed_listener_and_lost_connections, proxy_in_front_of_several_brokers, failover_and_proxy,
+    refusals_that_arrive_after_the_firewall_is_gone,
 ]  # fmt: skip
 
 
