@@ -46,6 +46,7 @@ from yakt.peer import dialling, links
 from yakt.raft.events import RoomChanged
 from yakt.server import memory, node, reading, service_manager
 from yakt.server.certificates import CertificateKeeper
+from yakt.server.crash_detection import CrashDetection
 from yakt.server.own_file import OwnFile
 from yakt.storage.format import LOG_DIRECTORY
 
@@ -74,6 +75,7 @@ SUPERVISED = {
     "line listener": [(line._Listener, "run")],
     "http listener": [(http._Server, "run")],
     "kafka listener": [(kafka, "serve")],
+    "crash detection": [(CrashDetection, "run")],
     "link to Kafka": [(KafkaLink, "run"), (KafkaLink, "_fetch"), (KafkaLink, "_confirm_reads")],
     "earlier histories": [(follower, "_trim_histories")],
     "warnings about the log": [(reading, "_warn_of_doubts")],
@@ -93,6 +95,7 @@ OTHERS = {
     "server/signals.py": {"cancel_at_stop"},
     "server/client_listeners.py": {"close_at_stop"},
     # These run inside a supervised task.
+    "server/crash_detection.py": {"self._carry_out"},
     "past/history.py": {"self._index_while_quiet"},
     "peer/links.py": {"keep_dialling", "_prepare_codecs", "watch_duplicates"},
     "peer/connection.py": {"self._run_part"},
@@ -211,6 +214,7 @@ async def test_a_cluster_and_its_follower_go_on_after_an_error_in_any_task(tmp_p
     *configs, spare = dev_configs(tmp_path, nodes=3, base_port=0)
     cluster = attrs.evolve(spare.cluster, voters=spare.cluster.voters[:2])
     first, second = (with_certificate(steady(attrs.evolve(one, cluster=cluster)), tmp_path) for one in configs)
+    first = attrs.evolve(first, controller=attrs.evolve(first.controller, detect_broker_crashes=True))
     following = reading.reading_config(
         "", tmp_path / "follower", spare.line.listen, None, log=LogConfig(retention_bytes=1 << 20)
     )

@@ -175,7 +175,7 @@ class CrashDetector:
             return
         numbers = {point.port for point in row.end_points if point.port} if len(row.end_points) <= PORTS_MAX else set()
         broker = self._brokers.get(broker_id)
-        if broker is None or (broker.epoch, broker.host, broker.ports.keys()) != (epoch, host, numbers):
+        if broker is None or (broker.epoch, broker.host, set(broker.ports)) != (epoch, host, numbers):
             self._forget(broker_id)
             ports = {number: _Port(number) for number in sorted(numbers)}
             broker = self._brokers[broker_id] = _Broker(broker_id, epoch, host, ports)
