@@ -27,8 +27,12 @@ from yakt.lab.dev.releases import find_release
 TOPIC = "orders"
 REPLICAS = ([11, 12, 13], [12, 13, 11], [13, 11, 12], [11, 13, 12], [12, 11, 13], [13, 12, 11])
 PARTITIONS = range(len(REPLICAS))
-INTERVAL_MS = 25
-"""The time between two records of a producer for one partition, which is the resolution of the pauses."""
+INTERVAL_MS = 50
+"""The time between two records of a producer for one partition, which is the resolution of the pauses.
+
+A shorter interval would lengthen the pauses of librdkafka, which keeps sending requests while a broker waits for its
+dead follower. The broker answers them in order, so the request for the new leaders has to wait behind all of them.
+"""
 STEP_S = 150.0
 POLL_S = 0.1
 say = partial(print, file=sys.stderr, flush=True)
