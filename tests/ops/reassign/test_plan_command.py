@@ -65,6 +65,13 @@ def test_a_terminal_gets_progress_and_a_table(capsys, monkeypatch):
     assert "Placing replicas" in err
 
 
+def test_a_terminal_gets_lines_if_the_environment_asks_for_them(capsys, monkeypatch):
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    monkeypatch.setenv("YAKT_RAW", "1")
+    assert plan("p.json", "--drain", "3", *SOURCE) == 0
+    assert "- broker id=3 replicas=[2,0]" in capsys.readouterr().out
+
+
 def test_the_manual_shows_the_table_of_its_example(tmp_path, capsys, monkeypatch):
     page = (SOURCES / "docs/reassign.md").read_text()
     assignment = json.loads(re.search("topic create orders assignment=(.*)", page)[1])

@@ -11,6 +11,7 @@ from typing import Any, Self
 
 from yakt.client.exit_status import DONE
 from yakt.client.output import Progress, complain
+from yakt.client.printing import wants_raw_lines
 from yakt.config.arguments import parsed_by
 from yakt.line.replies import format_end, format_row
 from yakt.metadata.answers import Answer, Pairs, Row
@@ -242,7 +243,7 @@ def _row(broker_id: int, counts: Effects, *, has_sizes: bool) -> Pairs:
 def _print(rows: Sequence[Pairs], end: Pairs, *, as_json: bool) -> None:
     if as_json:
         print(*(json.dumps({"_": "broker", **row}) for row in rows), json.dumps({"_": "ok", **end}), sep="\n")
-    elif sys.stdout is not None and sys.stdout.isatty():
+    elif sys.stdout is not None and sys.stdout.isatty() and not wants_raw_lines():
         print(*_table(rows), format_end(Answer(end)), sep="\n", end="")
     else:
         print(*(format_row(Row("broker", row)) for row in rows), format_end(Answer(end)), sep="", end="")

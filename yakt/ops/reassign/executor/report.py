@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from yakt.client.output import Output, Progress
+from yakt.client.printing import wants_raw_lines
 from yakt.line.replies import ReplyFormat, format_end, format_row
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable
@@ -28,7 +29,8 @@ class Report:
     def __init__(self, *, as_json: bool) -> None:
         self.output = Output()
         self._form: ReplyFormat = "json" if as_json else "kv"
-        self._is_for_person = not as_json and sys.stdout is not None and sys.stdout.isatty() and sys.stderr.isatty()
+        is_terminal = sys.stdout is not None and sys.stdout.isatty() and sys.stderr.isatty()
+        self._is_for_person = is_terminal and not as_json and not wants_raw_lines()
         self._bar = Progress()
         self._reasons: Counter[str] = Counter()
         self._last_counts: tuple[object, ...] = ()
