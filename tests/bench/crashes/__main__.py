@@ -27,6 +27,7 @@ import traceback
 from itertools import cycle
 from pathlib import Path
 
+import attrs
 import trio
 
 from tests.bench.crashes.cluster import PARTITIONS, REPLICAS, TOPIC, LoadedCluster, Setup, describe, loaded_cluster, say
@@ -52,6 +53,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--hang-s", type=float, default=70, help="the longest wait for a broker that hangs; 0 omits it (default: 70)"
     )
+    parser.add_argument("--interval-ms", type=int, default=50, help="between the records of a partition (default: 50)")
     parser.add_argument("--data", type=Path, default=Path("/var/tmp"), help="a directory on a real disk")
     return parser.parse_args()
 
@@ -126,7 +128,8 @@ class Benchmark:
         async with trio.open_nursery() as nursery:
             for name in self._arguments.rows:
                 next_may_start = trio.Event()
-                nursery.start_soon(self._run_row, ROWS[name], next_may_start)
+                setup = attrs.evolve(ROWS[name], interval_ms=self._arguments.interval_ms)
+                nursery.start_soon(self._run_row, setup, next_may_start)
                 await next_may_start.wait()
         return self._status
 

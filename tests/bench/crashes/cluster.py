@@ -27,12 +27,6 @@ from yakt.lab.dev.releases import find_release
 TOPIC = "orders"
 REPLICAS = ([11, 12, 13], [12, 13, 11], [13, 11, 12], [11, 13, 12], [12, 11, 13], [13, 12, 11])
 PARTITIONS = range(len(REPLICAS))
-INTERVAL_MS = 50
-"""The time between two records of a producer for one partition, which is the resolution of the pauses.
-
-A shorter interval would lengthen the pauses of librdkafka, which keeps sending requests while a broker waits for its
-dead follower. The broker answers them in order, so the request for the new leaders has to wait behind all of them.
-"""
 STEP_S = 150.0
 POLL_S = 0.1
 say = partial(print, file=sys.stderr, flush=True)
@@ -47,6 +41,12 @@ class Setup:
     detects_crashes: bool = False
     session_ms: int = 9000
     heartbeat_ms: int = 2000
+    interval_ms: int = 50
+    """The time between two records of a producer for one partition, which is the resolution of the pauses.
+
+    The pauses of librdkafka depend on it. That client keeps sending requests while a broker waits for its dead
+    follower. The broker answers them in order, so the request for the new leaders waits behind all of them.
+    """
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -74,10 +74,10 @@ class Producer(processes.Process):
 class LoadedCluster:
     """The brokers and the producers, as `loaded_cluster` yields them."""
 
-    def __init__(self, servers, directory: Path) -> None:
+    def __init__(self, servers, directory: Path, interval_ms: int) -> None:
         self.servers = servers
         here, java = Path(__file__).parent, find_release(NEWEST, say)
-        arguments = (self.bootstrap(), TOPIC, str(len(PARTITIONS)), str(INTERVAL_MS))
+        arguments = (self.bootstrap(), TOPIC, str(len(PARTITIONS)), str(interval_ms))
         programs = (java.command(str(here / "Produce.java")), [sys.executable, "-P", str(here / "produce.py")])
         self.producers = [
             Producer(id=one, words=[*words, *arguments], log_path=directory / f"producer{one}.log", report=_report)
@@ -141,7 +141,7 @@ async def loaded_cluster(setup: Setup, directory: Path) -> AsyncIterator[LoadedC
             controllers = await trio.to_thread.run_sync(_kafka_controllers, setup, configs, directory)
         for (one, port), version in zip(ports.items(), SHARED, strict=True):
             servers.add_broker(one, port, find_release(version, say), replication=3, more=_properties(setup))
-        cluster = LoadedCluster(servers, directory)
+        cluster = LoadedCluster(servers, directory, setup.interval_ms)
 
         async def start(*group):
             for process in group:
