@@ -28,16 +28,23 @@ def span(numbers, digits):
 
 
 def test_the_figures_follow_from_the_tables_of_the_manual():
-    ordinary_day = table_with("YAKt | Kafka")
-    busy = table_with("YAKt's writes a second | Kafka's writes a second")
+    ordinary_day = table_with("brokers | YAKt's delay")
+    detecting, _, on_kafka, _ = table_with("Java producer | librdkafka")
+    _, fence, _, _, failover, _ = table_with("1,000,000 partitions, seconds to")
+    busy = table_with("YAKt's writes/s | Kafka's writes/s")
     (_, line_port, _), _, (_, etcd, _) = table_with("1 in flight")
-    (few, smallest, *_), _, (many, largest, *_) = table_with("measured memory of a node")
+    (few, smallest, *_), _, (many, largest, *_) = table_with("measured memory")
     killed, hung = re.search(r"took\s(.+ ms) after .* killed, and (.+ s) after it hung", PERFORMANCE).groups()
 
     def writes_ratios(writers):
         return span((ours / kafka for _, count, _, _, ours, kafka in busy if count == writers), 1)
 
     expected = [
+        f"waits {detecting[1]} s with crash detection, and {on_kafka[1]} s with Kafka's",
+        f"librdkafka waits {detecting[2]} s instead of {on_kafka[2]} s",
+        f"Kafka is ahead with up to {max(row[0] for row in busy if row[5] > row[4]):.0f} brokers",
+        f"a failover takes {failover[1]:.2f} s (Kafka: {failover[2]} s)",
+        f"fencing a broker takes {fence[1]:.2f} s (Kafka: {fence[2]} s)",
         f"{span((row[0] for row in ordinary_day), 0)} simulated brokers learn",
         f"With {span((row[0] for row in busy), 0)} brokers, one writer",
         re.search(r"controllers of Kafka [\d.]+", PERFORMANCE)[0],
@@ -45,7 +52,7 @@ def test_the_figures_follow_from_the_tables_of_the_manual():
         f"That is {span((ours / kafka for _, ours, kafka in ordinary_day), 1)} of the time",
         f"one writer gets {writes_ratios(1)} times",
         f"64 writers get {writes_ratios(64)} times",
-        f"gets {line_port / etcd:.1f} of etcd's rate",
+        f"gets {line_port / etcd:.2f} of etcd's rate",
         f"commits {killed} after the active controller is killed, and {hung} after it hangs",
         f"{smallest:.0f} MB with {few:,.0f} partitions, and {largest:.0f} MB with a million",
     ]
