@@ -18,7 +18,7 @@ PERFORMANCE = (ROOT / "docs/performance.md").read_text(encoding="utf-8")
 def table_with(heading):
     """The rows of the table in performance.md that has these columns, with the first number in each cell."""
     [table] = [one for one in re.findall(r"(?:^\|.*\n)+", PERFORMANCE, re.M) if f"| {heading} |" in one.split("\n")[0]]
-    rows = [[re.search(r"\d[\d,.]*", cell) for cell in line.split("|")[1:-1]] for line in table.splitlines()[2:]]
+    rows = [[re.search(r"\d[\d,]*\.?\d*", cell) for cell in line.split("|")[1:-1]] for line in table.splitlines()[2:]]
     return [[found and float(found[0].replace(",", "")) for found in row] for row in rows]
 
 
