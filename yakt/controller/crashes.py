@@ -14,7 +14,7 @@ registered port of an unfenced broker is in one of these states:
 - An OPEN port is probed again after heartbeats. If it stops accepting while the broker lives, because of a new firewall
   rule or a removed listener, it is UNPROVEN again.
 - A SUSPECT port is probed a few times, because the kernel closes the sockets of a process one by one. A refusal counts
-  only if the broker has no connection to this node left, not even the one on which it fetches the log.
+  only if no connection is left on which the broker has sent this node a heartbeat or fetched the log.
 - Once all ports that were OPEN are CLOSED, the broker has crashed.
 
 Any doubt makes all ports of a broker UNPROVEN, which leaves the broker to its session timeout: a heartbeat on a new
@@ -123,7 +123,7 @@ class _Broker:
 class CrashDetector:
     """Watches the brokers during one leadership, and ends the sessions of those that crash.
 
-    `is_connected(broker_id, epoch)` says whether that broker has any open connection to this node at this moment.
+    `is_connected(broker_id, epoch)` says whether a heartbeat or fetch connection of that broker is open now.
     """
 
     def __init__(
