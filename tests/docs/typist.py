@@ -127,7 +127,8 @@ class Typist:
 
     def __init__(self, directory: Path, environment: dict[str, str]) -> None:
         self._directory = directory
-        self._environment = environment
+        # Importing readline exports COLUMNS and LINES to the workers of pytest. They would override a terminal's size.
+        self._environment = {name: value for name, value in environment.items() if name not in ("COLUMNS", "LINES")}
         self._terminals: dict[pexpect.spawn[str], str] = {}
         """Those in use, with the commands that run there."""
 
