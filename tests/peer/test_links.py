@@ -523,6 +523,20 @@ async def test_a_node_whose_configured_peers_are_gone_dials_a_voter_that_connect
             nursery.cancel_scope.cancel()
 
 
+async def test_moved_voters_that_connect_at_the_same_moment_are_introduced(autojump_clock):
+    network = Network()
+    node = Node(identity(1), {2: network.dial(2), 3: network.dial(3)})
+    async with trio.open_nursery() as nursery:
+        start(nursery, network, node)
+        streams = {peer: await network.connect(1) for peer in (2, 3)}
+        await quiet()
+        for peer, stream in streams.items():
+            nursery.start_soon(send_hello, stream, identity(peer, peer=f"new:{peer}"))
+        told = [other.address for stream in streams.values() for other in (await receive_welcome(stream)).others]
+        assert told in (["new:2"], ["new:3"]), "the second learns where the first is, and can then dial it"
+        nursery.cancel_scope.cancel()
+
+
 async def test_a_node_that_only_others_name_is_forgotten_when_it_is_gone(
     autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:

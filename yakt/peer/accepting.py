@@ -117,20 +117,23 @@ async def _greet(end: LocalEnd, stream: trio.abc.Stream, hello: Identity) -> Pee
     if verdict.refusal is Refusal.NONE:
         member = end.members.setdefault(hello.node_id, KnownNode())
         recognizes = end.meet(member, hello)
-    await send_hello(
-        stream,
-        Welcome(
-            refusal=verdict.refusal,
-            message=verdict.message,
-            protocol=verdict.protocol,
-            recognized_as_voter=recognizes,
-            identity=me,
-            others=() if verdict.refusal is not Refusal.NONE else end.members.addresses_for(hello.node_id),
-            duplicates=end.duplicates.addresses_for(hello, trio.current_time()),
-        ),
+    welcome = Welcome(
+        refusal=verdict.refusal,
+        message=verdict.message,
+        protocol=verdict.protocol,
+        recognized_as_voter=recognizes,
+        identity=me,
+        others=() if verdict.refusal is not Refusal.NONE else end.members.addresses_for(hello.node_id),
+        duplicates=end.duplicates.addresses_for(hello, trio.current_time()),
     )
     if member is None or verdict.refusal is not Refusal.NONE:
+        await send_hello(stream, welcome)
         raise RemoteProtocolError(verdict.message)
+    member.welcomes_under_way += 1
+    try:
+        await send_hello(stream, welcome)
+    finally:
+        member.welcomes_under_way -= 1
     end.check_still_true(me)
     member = end.members.setdefault(hello.node_id, member)
     connection = end.connection(stream, hello, verdict.protocol, dialled=False, recognizes_peer=recognizes)

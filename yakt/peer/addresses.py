@@ -40,6 +40,9 @@ class KnownNode:
     """Whether a task is dialling this node, or serving the dialled connection."""
     dialled: PeerConnection | None = None
     accepted: PeerConnection | None = None
+    welcomes_under_way: int = 0
+    """How many of this node's hellos were accepted, but are still being answered. It counts as connected meanwhile.
+    Otherwise, two voters that have moved and connect at the same moment would never learn each other's address."""
     forwarded: dict[int, int] = attrs.field(factory=dict)
     """The requests that were forwarded over `dialled` and not answered: by correlation id, how many lines each has."""
     known: Identity | None = None
@@ -62,7 +65,7 @@ class KnownNode:
         """The voter's address: the one from its own hello while it is connected, and otherwise the one from the log."""
         if self.configured is None and not self.logged_address:
             return ""
-        is_connected = self.accepted is not None or self.dialled is not None
+        is_connected = self.accepted is not None or self.dialled is not None or self.welcomes_under_way > 0
         said = self.known.peer if self.known is not None and is_connected else ""
         return said or self.logged_address
 
