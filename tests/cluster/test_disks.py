@@ -1,5 +1,6 @@
 """Real nodes and their disks: `yakt log --verify` finds no fault in their logs, a disk is lost, and one is full."""
 
+import itertools
 import random
 import shutil
 import subprocess
@@ -52,8 +53,13 @@ async def test_logs_of_killed_and_running_nodes_are_verified(tmp_path: Path) -> 
             cluster.start(victim)
             await cluster.wait_serving()
         end = await ok(cluster.node(1), "CONFIG SET topic/t-0-0 retention.ms=7 timeout=60000")
-        # Within a second after the last write the leader writes the hash of its image.
-        told = int(str(end.pairs["offset"])) + 1
+        # Within a second after the last write the leader writes the hash of its image, in a NoOpRecord.
+        # The registration of the restarted node may come first.
+        for told in itertools.count(int(str(end.pairs["offset"])) + 1):
+            await ok(cluster.node(1), f"TOPIC LIST min={told} timeout=60000")
+            [record], _ = await ask(cluster.node(1), f"LOG from={told} limit=1 timeout=60000")
+            if record.pairs["kind"] == "NoOpRecord":
+                break
         for node in cluster.nodes.values():
             await ok(node, f"TOPIC LIST min={told} timeout=60000")
     said = await trio.to_thread.run_sync(lambda: verify(directories))
