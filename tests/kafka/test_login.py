@@ -201,6 +201,16 @@ async def test_the_idle_timeout_starts_when_the_client_has_logged_in(server: Kaf
     assert trio.current_time() - began == pytest.approx(5, abs=1)
 
 
+async def test_a_client_is_not_idle_while_its_second_login_is_checked(server, monkeypatch):
+    server.limits = KafkaLimits(idle_timeout=5)
+    client = await server.connect()
+    assert await log_in(client, "alice") == 0
+    monkeypatch.setattr("yakt.node.service.NodeService.authenticate", lambda *_: trio.sleep(8))
+    assert await log_in(client, "alice") == 0
+    with trio.fail_after(6), pytest.raises(EOFError):
+        await client.receive()
+
+
 async def test_a_node_that_has_just_started_does_not_call_a_password_wrong(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

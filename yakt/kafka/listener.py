@@ -456,6 +456,9 @@ class _Connection:
         refused = None if self._login is None else self._login.refuse(header.api)
         if refused is not None:
             return codec.response_pieces(header, refused)
+        if self._login is not None and header.api is apis.SASL_AUTHENTICATE:
+            # A client that logs in again is not idle while its password is checked. The deadline returns afterwards.
+            self._scope.deadline, self._known_active_until = math.inf, -math.inf
         body = codec.decode_body(header, request)
         self._traffic.requests[header.api.name, "OK"] += 1  # errors are inside the responses, and not counted
         try:
