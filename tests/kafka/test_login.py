@@ -202,10 +202,13 @@ async def test_the_idle_timeout_starts_when_the_client_has_logged_in(server: Kaf
 
 
 async def test_a_client_is_not_idle_while_its_second_login_is_checked(server, monkeypatch):
+    async def check_slowly(*_):
+        await trio.sleep(8)
+
     server.limits = KafkaLimits(idle_timeout=5)
     client = await server.connect()
     assert await log_in(client, "alice") == 0
-    monkeypatch.setattr("yakt.node.service.NodeService.authenticate", lambda *_: trio.sleep(8))
+    monkeypatch.setattr("yakt.node.service.NodeService.authenticate", check_slowly)
     assert await log_in(client, "alice") == 0
     with trio.fail_after(6), pytest.raises(EOFError):
         await client.receive()
