@@ -1,6 +1,5 @@
 """Three controllers, three real brokers and two producers that write to one topic."""
 
-import os
 import sys
 import time
 from collections.abc import AsyncIterator, Iterable, Sequence
@@ -19,6 +18,7 @@ from tests.kafka.lab.kafka_controller import AT_3_9
 from tests.kafka.lab.releases import NEWEST, SHARED
 from tests.kafka.lab.tools import running_tools
 from yakt.config.settings import Config
+from yakt.lab.bench.cluster import cpu_seconds_of
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
@@ -66,10 +66,6 @@ class Producer(processes.Process):
     def is_serving_line(self, line):
         return line.startswith("acknowledged ")
 
-    def cpu_s(self) -> float:
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
 
 class LoadedCluster:
     """The brokers and the producers, as `loaded_cluster` yields them."""
@@ -93,7 +89,7 @@ class LoadedCluster:
 
     def load_cpu_s(self) -> float:
         """The CPU time of the producers, and of this process, which reads their output."""
-        return time.process_time() + sum(producer.cpu_s() for producer in self.producers)
+        return time.process_time() + sum(cpu_seconds_of(producer.process.pid) for producer in self.producers)
 
     def pauses(self, since: float, partitions: Iterable[int] = PARTITIONS) -> list[Pause]:
         return [one.acknowledgements.longest_pause(partitions, since, time.time()) for one in self.producers]
