@@ -23,6 +23,10 @@ from yakt.metadata.topic_names import check_name
 EXACT, DEFAULT, SPECIFIED = 0, 1, 2
 """How DescribeClientQuotas matches the name of an entity."""
 QUOTA_ENTITIES = ("user", "client-id", "ip")
+REPLICA_LAG_MS = 200
+"""What a broker reports as replica.lag.time.max.ms, from which `yakt roll` derives how long it watches a leader. A
+lagging replica leaves the ISR at once, so this only has to cover the request to the controller.
+"""
 
 
 def describe_configs(request: config_wire.DescribeConfigsRequest, call: Call) -> config_wire.DescribeConfigsResponse:
@@ -71,6 +75,7 @@ def _properties(call: Call) -> dict[str, config_wire.DescribedConfig]:
         "broker.id": call.broker_id,
         "process.roles": "broker",
         "log.dirs": log_directory(call.broker_id),
+        "replica.lag.time.max.ms": REPLICA_LAG_MS,
         **call.shared.config.values,
     }
     if (row := call.image.brokers.get(call.broker_id)) is not None:
