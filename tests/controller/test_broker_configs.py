@@ -84,6 +84,9 @@ def test_an_unusable_value_is_refused_and_nothing_of_the_command_is_written(clus
         ("broker/ max.connections.per.ip=0", "locks out"),
         ("broker/7 listeners=A://:9092", "only a broker can check"),
         ('broker/ config.providers=e config.providers.e.class=a.B log.roll.ms="${e:ROLL}"', "placeholder"),
+        ('broker/ max.connections.per.ip.overrides="a:1,[::1]:200"', "ignores all of its dynamic configs"),
+        ("broker/ config.providers=e config.providers.e.class=a.B", "ignores all of its dynamic configs"),
+        ("broker/7 config.providers.e.class=a.B", "config.providers.e.class is not part of Kafka"),
     ],
 )
 def test_a_config_that_may_have_no_effect_is_stored_with_a_warning(cluster, setting, words):
@@ -104,12 +107,19 @@ def test_a_config_that_may_have_no_effect_is_stored_with_a_warning(cluster, sett
         "broker/ listener.name.internal.max.connections=100",
         "broker/7 listener.name.a.ssl.keystore.location=/a listener.name.a.plain.sasl.jaas.config=b",
         'broker/ max.connections.per.ip.overrides="10.0.0.1:5,::1:7,host.example:0"',
+        "broker/ config.providers.e.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
         "broker/ rsm.config.chunk.size=60d",
     ],
 )
 def test_ordinary_configs_and_those_of_plug_ins_get_no_warning(cluster, setting):
     assert list(do(cluster, f"CONFIG SET {setting}")) == ["offset"]
     assert unusable_configs(cluster.image) == []
+
+
+def test_enabling_a_stored_config_provider_warns_of_its_class(cluster):
+    do(cluster, "CONFIG SET broker/ config.providers.vault.class=a.B")
+    assert "vault.class is not part of Kafka" in do(cluster, "CONFIG SET broker/7 config.providers=e,vault")["warning"]
+    assert "warning" not in do(cluster, "CONFIG DELETE broker/ config.providers.vault.class")
 
 
 def test_a_value_that_only_kafka_3_9_can_use_is_refused_once_no_such_broker_can_join(cluster):

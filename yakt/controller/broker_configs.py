@@ -46,6 +46,10 @@ _NEEDS_THE_BROKER = (
     "ssl.engine.factory.class",
 )
 """Keys for which only the broker can tell whether a value applies, because that depends on its file or its classes."""
+_PROVIDER_CLASS = re.compile(r"config\.providers\.(.+)\.class")
+_KAFKA_PROVIDERS = frozenset(
+    f"org.apache.kafka.common.config.provider.{kind}ConfigProvider" for kind in ("File", "Directory", "EnvVar")
+)
 _ALL_ARE_LOST = "a broker that cannot apply it ignores all of its dynamic configs, including retention"
 _KEEPS_RECORDS = {
     "log.retention.ms": "-1",
@@ -79,6 +83,7 @@ def check_change(
     old, new = {**defaults, **before}, {**defaults, **after}
     warnings += filter(None, (_warn_of_threads(key, old, new) for key in given))
     warnings += (f"{doubt}: {_ALL_ARE_LOST}" for doubt in _depends_on_files(given, new))
+    warnings += _warn_of_providers(given, new)
     if not name and "log.retention.ms" in before and "log.retention.ms" not in after:
         for broker_id in state.broker_ids():
             own = state.configs_set(BROKER_CONFIG, str(broker_id))
@@ -122,6 +127,8 @@ def _check_value(state: State, key: str, value: str) -> Iterator[str]:
         yield f"brokers before 4.4 ignore {key}"
     elif key in NEW_IN_4 and state.metadata_version < KAFKA_4_LEVEL:
         yield f"brokers of 3.9 ignore {key} at run time"
+    if key == "max.connections.per.ip.overrides" and "[" in value:
+        yield f"brokers reject brackets in {key}, and {_ALL_ARE_LOST}: write an IPv6 address without them, as ::1:200"
     if key in REMOVED_IN_4:
         yield f"brokers of 4.0 and later ignore {key}"
     known, is_for_listener = find_key(key)
@@ -155,6 +162,15 @@ def _warn_of_deletion(state: State, name: str, key: str, before: Mapping[str, st
         )
     elif key.endswith(_NEEDS_THE_BROKER) and find_key(key)[0] is not None:
         yield f"only a broker can check the deletion of {key[:200]}, and {_ALL_ARE_LOST}"
+
+
+def _warn_of_providers(given: Mapping[str, str | None], configs: Mapping[str, str]) -> Iterator[str]:
+    """The warnings for config providers that the change defines or enables, and whose class is not part of Kafka."""
+    enabled = (given.get("config.providers") or "").split(",")
+    keys = [*filter(_PROVIDER_CLASS.fullmatch, given), *(f"config.providers.{one.strip()}.class" for one in enabled)]
+    for key in dict.fromkeys(keys):
+        if key in configs and configs[key] not in _KAFKA_PROVIDERS:
+            yield f"the class in {key[:200]} is not part of Kafka, and {_ALL_ARE_LOST}: install it on the brokers first"
 
 
 def _affects_records(key: str) -> bool:
