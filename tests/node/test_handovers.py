@@ -4,12 +4,13 @@ import pytest
 
 from tests.node.brokers import fenced, register
 from tests.node.cluster import CLUSTER_ID, Cluster
-from yakt.controller.handovers import unreached_voters
+from yakt.controller.handovers import HandoverPlanner, unreached_voters
 from yakt.controller.registrations import FEATURES
 from yakt.image import snapshot
 from yakt.metadata.commands import RegisterKafkaBroker
 from yakt.metadata.records import BrokerEndpoint
 from yakt.metadata.request import Request
+from yakt.metadata.rows import Handovers
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.raft.events import TransferRequested
 
@@ -64,6 +65,19 @@ def codes(cluster):
     return [reason.code for reason in reasons]
 
 
+def suspects(cluster):
+    handovers = cluster.elect().driver.loader.image.handovers.get(0)
+    return handovers.unreachable if handovers else ()
+
+
+def can_register_again(cluster, broker_id):
+    brokers = cluster.elect().driver.loader.image.brokers
+    epoch = brokers.get(broker_id).epoch
+    register_at_kafka_port(cluster, broker_id)
+    cluster.settle()
+    return brokers.get(broker_id).epoch != epoch
+
+
 @pytest.mark.parametrize("brokers", [(11,), BROKERS])
 def test_a_new_leader_that_no_broker_reaches_hands_over_and_is_named_until_one_does(brokers):
     cluster = started(brokers=brokers)
@@ -80,7 +94,20 @@ def test_a_leader_that_is_cut_off_later_hands_over_until_the_reachable_voter_lea
     cluster = started(5)
     run(cluster, 4, BROKERS)
     assert run(cluster, 6 * SESSION_S, BROKERS, unreachable={1, 2, 3, 4}) == ([1, 2, 3, 4, 5], set())
+    assert suspects(cluster) == (2, 3, 4)
+    transfer(cluster, 1)
+    assert run(cluster, SESSION_S + 5, BROKERS, unreachable={1, 2, 3, 4}) == ([1, 5], set())
     assert codes(cluster) == ["voter_unreached"] * 4
+
+
+@pytest.mark.parametrize(("sessions", "expected"), [(1, ()), (2, (2,)), (3, ())])
+def test_a_pause_of_all_brokers_does_not_accuse_the_voter_that_they_had_reached(sessions, expected):
+    cluster = started()
+    run(cluster, sessions * SESSION_S + 3)
+    assert run(cluster, 4, BROKERS)[1] == set()
+    assert suspects(cluster) == expected
+    reasons = unreached_voters(cluster.elect().driver.loader.image, cluster.members)
+    assert ["paused" in one.text and "cannot connect" in one.text for one in reasons] == [True] * len(expected)
 
 
 @pytest.mark.parametrize(("size", "down", "leaders"), [(1, None, [1]), (3, None, [1, 2, 3, 1]), (3, 2, [1, 3, 1])])
@@ -116,10 +143,41 @@ def test_the_crash_of_the_only_broker_causes_no_election():
     assert run(started(brokers=(11,)), SESSION_S + 2) == ([1], {11})
 
 
-def test_brokers_that_try_to_register_again_end_the_handovers_and_no_voter_is_blamed():
+@pytest.mark.parametrize("handovers", [1, 2, 3])
+def test_brokers_that_restart_during_the_handovers_register_at_once(handovers):
+    cluster = started()
+    assert len(run(cluster, handovers * SESSION_S + 3)[0]) == handovers + 1
+    assert can_register_again(cluster, 11)
+    run(cluster, 2, (11,))
+    assert can_register_again(cluster, 12)
+
+
+def test_a_session_that_is_extended_before_a_handover_does_not_delay_a_registration():
+    cluster = started()
+    cluster.run(3)
+    cluster.elect().write("BROKER HEARTBEAT 12")
+    assert run(cluster, SESSION_S - 2) == ([1], set())
+    assert (can_register_again(cluster, 11), can_register_again(cluster, 12)) == (True, False)
+
+
+def test_a_second_process_is_refused_after_an_ordinary_election_and_once_the_first_was_heard_again():
+    cluster = started()
+    transfer(cluster, 2)
+    assert not can_register_again(cluster, 11)
+    assert run(cluster, SESSION_S + 5, BROKERS, unreachable={2}) == ([2, 1], set())
+    assert not can_register_again(cluster, 11)
+
+
+def test_handovers_that_fail_are_given_up_and_the_dead_brokers_are_fenced(monkeypatch):
+    cluster = started()
+    monkeypatch.setattr(HandoverPlanner, "take_successor", lambda *_: None)
+    assert run(cluster, 4 * SESSION_S + 3) == ([1], {11, 12})
+
+
+def test_brokers_that_register_again_end_the_handovers_and_no_voter_is_blamed():
     cluster = started()
     assert run(cluster, SESSION_S + 6) == ([1, 2], set())
-    register_at_kafka_port(cluster, 11)  # This is refused, because the old session has not ended.
+    register_at_kafka_port(cluster, 11)
     assert run(cluster, 6) == ([2], {11, 12})
     assert codes(cluster) == []
 
@@ -138,4 +196,5 @@ def test_a_snapshot_keeps_the_handovers():
     cluster = started()
     run(cluster, SESSION_S + 3)
     image = cluster.elect().driver.loader.image
-    assert snapshot.load([list(snapshot.records(image))], image.end_offset, image.epoch).handovers.get(0).silent == (1,)
+    loaded = snapshot.load([list(snapshot.records(image))], image.end_offset, image.epoch)
+    assert loaded.handovers.get(0) == Handovers(silent=(1,), reached=(1,))

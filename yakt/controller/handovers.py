@@ -10,7 +10,10 @@ death of all brokers never leaves a voter in charge that they could not reach af
 them. The next leader that hears from a broker empties the list.
 
 Only brokers that registered at the Kafka port count. Only the expiry of sessions is postponed: fencing for any other
-reason is not affected.
+reason is not affected, and a restarted broker can register as soon as its original session has ended.
+
+If running brokers reach a later leader, HEALTH names the silent leaders that they had never reached. That is a
+suspicion and no proof, because a pause of all brokers looks the same.
 """
 
 from collections.abc import Callable, Sequence
@@ -57,7 +60,7 @@ class HandoverPlanner:
         if known.silent or me in known.unreachable:
             # Brokers that were restarted, or were silent towards this node too, prove nothing about the other voters.
             missed = known.silent if self._context.sessions.has_running_broker and me not in known.silent else ()
-            unreachable = tuple(sorted({*known.unreachable, *missed} - {me}))
+            unreachable = tuple(sorted({*known.unreachable, *missed} - {me, *known.reached}))
             self._record(Handovers((), unreachable), f"a broker has reached node {me}")
             self._successor = None
 
@@ -82,7 +85,8 @@ class HandoverPlanner:
         known, me = _current(state), settings.node_id
         if len(known.silent) >= context.quorum.voter_count():
             return
-        self._record(Handovers((*known.silent, me), known.unreachable), f"no broker has reached node {me}")
+        reached = known.reached if sessions.contact_at is None else (me,)
+        self._record(Handovers((*known.silent, me), known.unreachable, reached), f"no broker has reached node {me}")
         self._silent_since, self._end_offset = sessions.contact_at, context.next_offset
         self._successor = _choose_successor(known, context.quorum.possible_successors(now))
         if self._successor is not None:
@@ -104,6 +108,11 @@ def _current(state: State) -> Handovers:
     return state.handovers.get(0) or Handovers()
 
 
+def are_brokers_silent(state: State) -> bool:
+    """Whether a leader has heard from no broker for a whole session, and no leader has heard from one since."""
+    return bool(_current(state).silent)
+
+
 def unreached_voters(state: State, voters: Sequence[int]) -> list[Reason]:
     """HEALTH's reasons about voters that no broker reached while they led."""
     known, reasons = _current(state), []
@@ -120,7 +129,8 @@ def unreached_voters(state: State, voters: Sequence[int]) -> list[Reason]:
         if voter in known.unreachable:
             text = (
                 f"{_name(state, voter)} handed over the leadership because no broker reached it, and the brokers then "
-                f"reached another node: on node {voter}, check {check}; then test it with QUORUM TRANSFER to={voter}"
+                f"reached another node. Either all brokers were paused or cut off at that time, or they cannot connect "
+                f"to node {voter}: on that node, check {check}; then test it with QUORUM TRANSFER to={voter}"
             )
             reasons.append(Reason(ReasonCode.VOTER_UNREACHED, text))
     return reasons

@@ -6,6 +6,7 @@ from itertools import chain
 from msgspec import UNSET
 
 from yakt.controller.decision import Decision, DecisionContext
+from yakt.controller.handovers import are_brokers_silent
 from yakt.controller.partition_change import (
     in_sync_on,
     lead_leaderless,
@@ -49,10 +50,17 @@ def open_sessions(state: State, context: DecisionContext) -> None:
     """At the start of a leadership, give every unfenced broker a full session to send its next heartbeat.
 
     This includes brokers that are shutting down. Without a session such a broker would never be fenced if it died.
+
+    After a handover, the Kafka brokers have already been silent for a whole session. Their new sessions only postpone
+    the fencing, and do not keep a restarted broker from registering.
     """
+    follows_silence = are_brokers_silent(state)
     for row in state.brokers.rows():
-        if not row.fenced:
-            context.sessions.renew(row.id, row.epoch, context.now, session_ms(row, context))
+        if row.fenced:
+            continue
+        session = context.sessions.renew(row.id, row.epoch, context.now, session_ms(row, context))
+        if follows_silence and is_kafka_broker(row, context.settings.cluster_id):
+            session.overdue_at = context.sessions.clock(context.now)
 
 
 def fence(state: State, command: FenceBroker, context: DecisionContext) -> Decision:

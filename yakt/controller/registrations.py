@@ -249,7 +249,7 @@ def _check_session(state: State, broker_id: int, incarnation: Uuid | None, conte
     before = state.brokers.get(broker_id)
     if before is None or before.incarnation == incarnation:
         return
-    left_s = context.sessions.left_s(broker_id, before.epoch, context.now)
+    left_s = context.sessions.reserved_s(broker_id, before.epoch, context.now)
     if left_s > 0:
         raise errors.duplicate_broker(broker_id, before.epoch, max(1, round(left_s * 1000)))
 

@@ -45,6 +45,8 @@ class BrokerSession:
     shutdown_offset: int | None = None
     origin: Origin | None = None
     """Who sent the last heartbeat."""
+    overdue_at: float = math.inf
+    """When the session would have ended, if a handover had not postponed the fencing. A heartbeat resets it."""
 
 
 class BrokerSessions:
@@ -100,8 +102,9 @@ class BrokerSessions:
         self.has_running_broker |= is_running
 
     def extend(self, sessions: Iterable[BrokerSession], since: float) -> None:
-        """Let the sessions last as if heartbeats had arrived at `since`, on the sessions' clock."""
+        """Postpone fencing as if heartbeats had arrived at `since`, on the sessions' clock."""
         for session in sessions:
+            session.overdue_at = min(session.overdue_at, session.ends_at)
             session.ends_at = max(session.ends_at, since + session.length_s)
 
     def get(self, broker_id: int, epoch: int) -> BrokerSession | None:
@@ -116,6 +119,13 @@ class BrokerSessions:
             return 0.0
         return max(0.0, session.ends_at + self._missed_s + self._missed_since_check_s(now) - now)
 
+    def reserved_s(self, broker_id: int, epoch: int, now: Instant) -> float:
+        """Seconds for which no other process may register with this id. Time added for a handover does not count."""
+        session = self.get(broker_id, epoch)
+        if session is None:
+            return 0.0
+        return max(0.0, min(session.ends_at, session.overdue_at) - self.clock(now))
+
     def renew(self, broker_id: int, epoch: int, now: Instant, length_ms: int) -> BrokerSession:
         """The broker sent a heartbeat: its session lasts for another `length_ms`."""
         self.check(now)
@@ -124,6 +134,7 @@ class BrokerSessions:
         session = self._sessions.get(broker_id)
         if session is not None and session.epoch == epoch and session.length_s == length_s:
             session.ends_at = ends_at
+            session.overdue_at = math.inf
             return session
         self.end(broker_id)
         session = self._sessions[broker_id] = BrokerSession(broker_id, epoch, ends_at, length_s)
@@ -144,6 +155,7 @@ class BrokerSessions:
         session = self._sessions.get(broker_id)
         if session is not None and epoch in (None, session.epoch):
             session.ends_at = now - self._missed_s + session.length_s
+            session.overdue_at = math.inf
 
     def end(self, broker_id: int) -> None:
         """Forget the session: the broker was fenced, or shut down, or is gone."""

@@ -92,11 +92,13 @@ class Handovers(msgspec.Struct, frozen=True, gc=False):
     """The voters that no broker reached while they led; see `yakt.controller.handovers`.
 
     `silent` are those since the last contact with a broker, in the order in which they led. `unreachable` are earlier
-    ones, after which running brokers reached another leader.
+    ones, after which running brokers reached another leader. `reached` are those in `silent` that had been in contact
+    with a broker earlier in the same leadership.
     """
 
     silent: tuple[int, ...] = ()
     unreachable: tuple[int, ...] = ()
+    reached: tuple[int, ...] = ()
 
 
 class ClosedBroker(msgspec.Struct, gc=False):

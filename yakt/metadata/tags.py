@@ -173,13 +173,14 @@ _REQUEST = struct_of(
     time_ms=INT64,
     principal=field(NULLABLE_STRING, tag=0),
 )
+_HANDOVERS = struct_of(Handovers, silent=ARRAY(INT32), unreachable=ARRAY(INT32), reached=field(ARRAY(INT32), tag=0))
 _STATE = struct_of(
     StateTag,
     producers=field(ARRAY(_PRODUCER), tag=0),
     closed_brokers=field(ARRAY(_CLOSED_BROKER), tag=1),
     requests=field(ARRAY(_REQUEST), tag=2),
     clock_ms=field(INT64, tag=3),
-    handovers=field(ARRAY(struct_of(Handovers, silent=ARRAY(INT32), unreachable=ARRAY(INT32))), tag=4),
+    handovers=field(ARRAY(_HANDOVERS), tag=4),
 )
 
 _BACKUP = struct_of(BackupTag, end_offset=INT64, cluster=STRING, voters=ARRAY(INT32), missing=field(STRING, tag=0))
