@@ -2,9 +2,7 @@
 
 from typing import Any
 
-from yakt.controller.partition_change import (
-    ElectionType,
-)
+from yakt.controller.leader_election import ElectionType
 from yakt.ids import Uuid
 from yakt.image.image import MetadataImage
 from yakt.metadata import records as r

@@ -26,7 +26,8 @@ import pytest
 
 from tests.controller.cluster import Cluster, code_of
 from tests.controller.placement import Broker
-from yakt.controller.partition_change import ElectionType, PartitionTarget, build
+from yakt.controller.leader_election import ElectionType, PartitionTarget
+from yakt.controller.partition_change import build
 from yakt.controller.placement import Racks, UsableBrokers, place
 from yakt.errors import RefusedError
 from yakt.ids import Uuid

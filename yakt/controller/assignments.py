@@ -1,7 +1,8 @@
 """Decides which brokers hold a partition: creating and deleting one, and reassignments (KIP-455)."""
 
 from yakt.controller.decision import Decision, DecisionContext
-from yakt.controller.partition_change import ElectionType, PartitionTarget, build, default_directory, election_type
+from yakt.controller.leader_election import ElectionType, PartitionTarget
+from yakt.controller.partition_change import build, default_directory, election_type
 from yakt.controller.replaced_disks import emptied_replicas
 from yakt.controller.topics import active_members, check_assignment, check_new_assignment, replication_of
 from yakt.errors import RefusedError

@@ -1,6 +1,6 @@
 """Builds records that change a partition: its leader, ISR, replicas and directories (PartitionChangeBuilder)."""
 
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator
 from enum import Enum
 from functools import cache
 from operator import attrgetter
@@ -8,8 +8,8 @@ from operator import attrgetter
 import msgspec
 
 from yakt.controller import eligible_leaders
+from yakt.controller.leader_election import ANY_LEADER, Draft, ElectionType, LeaderElection, PartitionTarget
 from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS
-from yakt.controller.replaced_disks import emptied_replicas
 from yakt.ids import Uuid
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.state import State
@@ -17,20 +17,6 @@ from yakt.metadata.directories import LOST, MIGRATING, UNASSIGNED
 from yakt.metadata.records import NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord
 from yakt.metadata.rows import RECOVERING, BrokerRow, PartitionRow
 from yakt.metadata.settings import ControllerSettings
-
-
-class ElectionType(Enum):
-    """How a leader is chosen.
-
-    ONLINE keeps the leader if it may lead, or chooses the first replica that may: one in sync or, if the ISR is empty,
-    an eligible one. If there is neither, the last leader may come back (KIP-966), as in an unclean election. UNCLEAN
-    also considers replicas that are out of sync, if no other can lead. PREFERRED prefers the first replica to the
-    present leader.
-    """
-
-    ONLINE = "online"
-    UNCLEAN = "unclean"
-    PREFERRED = "preferred"
 
 
 class Completion(Enum):
@@ -46,29 +32,8 @@ class Completion(Enum):
     """
 
 
-# An Enum's members are slow to look up, and these are needed for every partition.
-_ONLINE, _PREFERRED = ElectionType.ONLINE, ElectionType.PREFERRED
-
-
-class PartitionTarget(msgspec.Struct, frozen=True, gc=False):
-    """What a partition is to become. None leaves a field as it is, and any leader may be elected."""
-
-    isr: tuple[int, ...] | None = None
-    replicas: tuple[int, ...] | None = None
-    removing: tuple[int, ...] | None = None
-    adding: tuple[int, ...] | None = None
-    directories: dict[int, Uuid] | None = None
-    """New directories by broker."""
-    recovery: int | None = None
-    leader: int | None = None
-    emptied: int | None = None
-    """A broker whose replica has lost its disk (see `replaced_disks`). `isr` and `directories` must agree with that."""
-    is_requested: bool = False
-    """Whether somebody has asked for the election, as opposed to the controller holding it by itself."""
-
-
-ANY_LEADER = PartitionTarget()
-"""Leaves the partition as it is, but for its leader."""
+# An Enum's members are slow to look up, and this one is needed for every partition.
+_ONLINE = ElectionType.ONLINE
 
 
 def without(members: tuple[int, ...], broker_id: int) -> tuple[int, ...]:
@@ -84,19 +49,6 @@ def default_directory(broker: BrokerRow | None) -> Uuid:
     if broker is None or not broker.directories:
         return MIGRATING
     return broker.directories[0] if len(broker.directories) == 1 else UNASSIGNED
-
-
-def choose_unclean(row: PartitionRow, available: Sequence[int], *, is_requested: bool) -> int:
-    """The replica that an unclean election chooses among the available ones, of which there must be one; or -1.
-
-    Kafka takes the first. But a reassignment lists its new replicas first, and they are empty if the partition was
-    already offline when they were added. So they come last here. If only they are available, an offline partition
-    waits for an old replica that has kept its disk, unless somebody requests the election.
-    """
-    chosen = min(available, key=lambda one: one in row.adding)
-    if chosen not in row.adding or is_requested or row.leader != NO_LEADER:
-        return chosen
-    return NO_LEADER if set(row.replicas).difference(row.adding, emptied_replicas(row)) else chosen
 
 
 class PartitionChangeBuilder:
@@ -120,152 +72,117 @@ class PartitionChangeBuilder:
     ) -> None:
         self._state = state
         self._completion = completion
-        self._also_active = also_active
-        self._not_active = not_active
-        self._fenced_before = fenced_before
-        self._new_registration = new_registration
+        self._election = LeaderElection(state, also_active, not_active, new_registration, fenced_before)
         self._failed = not_active if is_unclean_shutdown else None
         self._has_elr = eligible_leaders.is_enabled(state)
-        self._may_lead: dict[tuple[int, Uuid], bool] = {}
-        """Whether a replica on this broker, in this directory, is available; for those that were looked up."""
-        self._least_of, self._least = ("", 0), 0
-        """The last topic with its number of replicas, and how many of these must be in sync."""
+        self._min_isr_of = ("", 0)
+        """The topic and the number of replicas for which `_min_isr` was looked up."""
+        self._min_isr = 0
 
     def build(self, row: PartitionRow, target: PartitionTarget, election: ElectionType) -> PartitionChangeRecord | None:
         """The record that turns `row` into `target` and elects a leader; None if nothing changes."""
         if row.adding or row.removing or target.adding or target.removing:
             target = _complete_reassignment(row, target, self._completion)
-        replicas, directories = row.replicas, row.directories
-        if target.replicas is not None or target.directories:
-            replicas = row.replicas if target.replicas is None else target.replicas
-            directories = _directories(self._state, row, replicas, target.directories or {})
+        draft = self._apply_target(row, target)
+        if self._has_elr or not row.isr:
+            self._find_eligible_leaders(row, draft)
+        if target.emptied is not None:
+            _forget(draft, target.emptied)
+        leader, is_unclean = self._election.elect(row, draft, target, election)
+        if leader == NO_LEADER:
+            self._go_offline(row, draft, target)
+        else:
+            self._install_leader(draft, leader, is_unclean)
+        return _record_of(row, draft, target)
+
+    def _apply_target(self, row: PartitionRow, target: PartitionTarget) -> Draft:
+        """Start a draft with the replicas, directories, ISR and recovery state that the target asks for."""
         isr = row.isr if target.isr is None else target.isr
-        has_lost_directory = LOST in directories
-        if has_lost_directory and target.isr is not None:
+        recovery = row.recovery if target.recovery is None else target.recovery
+        draft = Draft(row.replicas, row.directories, isr, recovery, row.last_known_elr)
+        if target.replicas is not None or target.directories:
+            draft.replicas = row.replicas if target.replicas is None else target.replicas
+            draft.directories = _directories(self._state, row, draft.replicas, target.directories or {})
+        if LOST in draft.directories and target.isr is not None:
             # The ISR of an offline partition proves nothing, because its last member stays in it whatever happens.
             in_sync = {*isr} - {*row.isr} if row.leader == NO_LEADER else {*isr}
-            directories = self._unmarked(replicas, directories, in_sync.difference(target.directories or ()))
-        has_elr, last_known_elr = self._has_elr, row.last_known_elr
-        elr: tuple[int, ...] = ()
-        if has_elr:
-            if (row.topic, len(replicas)) != self._least_of:
-                self._least_of = row.topic, len(replicas)
-                self._least = eligible_leaders.min_insync_replicas(self._state, *self._least_of)
-            if len(isr) < self._least:
-                elr = eligible_leaders.find(row, replicas, isr, self._failed)
-        elif not row.isr:
-            elr = row.elr  # the feature was turned off while nobody led, and nothing has been written since
-        if target.emptied is not None:
-            elr, last_known_elr = without(elr, target.emptied), without(last_known_elr, target.emptied)
-        last_leader = last_known_elr[0] if (has_elr or not row.isr) and len(last_known_elr) == 1 else NO_LEADER
-        leader, is_unclean = self._elect(row, target, replicas, directories, isr or elr, election, last_leader)
-        if has_lost_directory and election is ElectionType.UNCLEAN:
-            emptied_leader = self._elect_emptied(row, target, replicas)
-            if emptied_leader != NO_LEADER:
-                leader, is_unclean = emptied_leader, True
-                directories = self._unmarked(replicas, directories, (leader,))
-        recovery = row.recovery if target.recovery is None else target.recovery
+            self._unmark(draft, in_sync.difference(target.directories or ()))
+        return draft
+
+    def _find_eligible_leaders(self, row: PartitionRow, draft: Draft) -> None:
+        """Find the replicas outside the ISR that may lead: the ELR, and the last leader (KIP-966)."""
+        if len(row.last_known_elr) == 1:
+            draft.last_leader = row.last_known_elr[0]
+        if not self._has_elr:
+            draft.elr = row.elr  # The feature was disabled while nobody led, and nothing has been written since.
+            return
+        if (row.topic, len(draft.replicas)) != self._min_isr_of:
+            self._min_isr_of = (row.topic, len(draft.replicas))
+            self._min_isr = eligible_leaders.min_insync_replicas(self._state, *self._min_isr_of)
+        if len(draft.isr) < self._min_isr:
+            draft.elr = eligible_leaders.find(row, draft.replicas, draft.isr, self._failed)
+
+    def _install_leader(self, draft: Draft, leader: int, is_unclean: bool) -> None:
+        """Make the elected replica the leader. A leader from outside the ISR starts a new ISR."""
+        draft.leader = leader
+        draft.last_known_elr = ()
         if is_unclean:
-            isr, elr, recovery = (leader,), (), RECOVERING
-        elif leader in elr:
+            draft.isr = (leader,)
+            draft.elr = ()
+            draft.recovery = RECOVERING
+            self._unmark(draft, (leader,))
+        elif leader in draft.elr:
+            draft.isr = (leader,)
             # If the leader may acknowledge writes alone, the other eligible replicas are about to miss some.
-            isr, elr = (leader,), without(elr, leader) if has_elr and self._least > 1 else ()
-        elif not isr and not has_elr and target.emptied is None:
-            isr = row.isr  # the last replica that was in sync stays in the ISR, so that it can lead again
-        if leader != NO_LEADER:
-            last_known_elr = ()
-        elif has_elr and not last_known_elr and row.leader != NO_LEADER:
-            last_known_elr = (row.leader,)
-        has_new_isr, has_new_replicas = isr != row.isr, replicas != row.replicas
-        begins_epoch = leader != row.leader or (has_new_replicas and not set(row.replicas) <= set(replicas))
-        has_moved = has_new_replicas or directories != row.directories
-        change = PartitionChangeRecord(
-            row.partition,
-            row.topic_id,
-            isr if has_new_isr else None,
-            leader if begins_epoch else NO_LEADER_CHANGE,
-            replicas if has_new_replicas else None,
-            None if target.removing == row.removing else target.removing,
-            None if target.adding == row.adding else target.adding,
-            -1 if recovery == row.recovery else recovery,
-            directories if has_moved else None,
-            None if elr == row.elr else elr,
-            None if last_known_elr == row.last_known_elr else last_known_elr,
-        )
-        if begins_epoch or has_moved or has_new_isr or change != PartitionChangeRecord(row.partition, row.topic_id):
-            return change
-        return None
+            draft.elr = without(draft.elr, leader) if self._min_isr > 1 else ()
 
-    def _elect(
-        self,
-        row: PartitionRow,
-        target: PartitionTarget,
-        replicas: tuple[int, ...],
-        directories: tuple[Uuid, ...],
-        candidates: tuple[int, ...],
-        election: ElectionType,
-        last_leader: int,
-    ) -> tuple[int, bool]:
-        """The new leader, or -1, and whether the election is unclean: whether the leader may lack records.
+    def _go_offline(self, row: PartitionRow, draft: Draft, target: PartitionTarget) -> None:
+        """Remember which replica was last in sync, so that it can lead again."""
+        if not self._has_elr:
+            if target.emptied is None:
+                draft.isr = draft.isr or row.isr
+        elif not draft.last_known_elr and row.leader != NO_LEADER:
+            draft.last_known_elr = (row.leader,)
 
-        `candidates` have all committed records. If there is no candidate, `last_leader` is elected regardless,
-        because it lacks the fewest.
-        """
-        known, wanted, leader = self._may_lead, target.leader, row.leader
-        stays = wanted is None and election is not _PREFERRED and leader in candidates and leader in replicas
-        if stays and known.get((leader, directories[replicas.index(leader)])):
-            return leader, False
-        available = []
-        for replica in zip(replicas, directories):  # noqa: B905  # with a keyword the call is much slower
-            may_lead = known.get(replica)
-            if may_lead is None:
-                may_lead = known[replica] = self._is_available(*replica)
-            if may_lead:
-                available.append(replica[0])
-        if wanted is not None and wanted in available and (wanted in candidates or election is ElectionType.UNCLEAN):
-            return wanted, wanted not in candidates
-        preferred = replicas[0] if replicas and election is _PREFERRED else NO_LEADER
-        for broker_id in (preferred, leader, *available):
-            if broker_id in candidates and broker_id in available:
-                return broker_id, False
-        if not candidates and last_leader in available:
-            return last_leader, True
-        if election is ElectionType.UNCLEAN and available:
-            chosen = choose_unclean(row, available, is_requested=target.is_requested)
-            return chosen, chosen != NO_LEADER
-        return NO_LEADER, False
-
-    def _elect_emptied(self, row: PartitionRow, target: PartitionTarget, replicas: tuple[int, ...]) -> int:
-        """The emptied replica that an unclean election chooses, or -1.
-
-        Such a replica is chosen only if the operator names it, or if no replica has kept its disk. The replica that is
-        being emptied right now comes last, because the others may have copied some records from it.
-        """
-        emptied = emptied_replicas(row) + ([] if target.emptied is None else [target.emptied])
-        if target.leader is not None:
-            emptied = [one for one in emptied if one == target.leader]
-        elif not set(replicas) <= set(emptied):
-            return NO_LEADER
-        return next((one for one in emptied if one in replicas and self._is_available(one, UNASSIGNED)), NO_LEADER)
-
-    def _unmarked(
-        self, replicas: tuple[int, ...], directories: tuple[Uuid, ...], in_sync: Container[int]
-    ) -> tuple[Uuid, ...]:
-        """The directories without the mark LOST on the replicas that are in sync."""
-        return tuple(
+    def _unmark(self, draft: Draft, in_sync: Container[int]) -> None:
+        """Remove the mark LOST from the replicas that are in sync."""
+        draft.directories = tuple(
             default_directory(self._state.brokers.get(member)) if directory == LOST and member in in_sync else directory
-            for member, directory in zip(replicas, directories, strict=True)
+            for member, directory in zip(draft.replicas, draft.directories, strict=True)
         )
 
-    def _is_available(self, broker_id: int, directory: Uuid) -> bool:
-        if broker_id == self._not_active or broker_id in self._fenced_before:
-            return False
-        broker = self._state.brokers.get(broker_id)
-        if self._new_registration is not None and broker_id == self._new_registration.id:
-            broker = self._new_registration
-        if broker is None or not (broker.active or broker_id == self._also_active):
-            return False
-        return broker.is_online(directory)
+
+def _forget(draft: Draft, emptied: int) -> None:
+    draft.elr = without(draft.elr, emptied)
+    draft.last_known_elr = without(draft.last_known_elr, emptied)
+
+
+def _record_of(row: PartitionRow, draft: Draft, target: PartitionTarget) -> PartitionChangeRecord | None:
+    """The record with the fields in which the draft differs from the partition; None if there are none.
+
+    A record that names the leader starts a new leader epoch, even if the leader stays the same.
+    """
+    has_new_isr = draft.isr != row.isr
+    has_new_replicas = draft.replicas != row.replicas
+    loses_replica = has_new_replicas and not set(row.replicas) <= set(draft.replicas)
+    begins_epoch = draft.leader != row.leader or loses_replica
+    has_moved = has_new_replicas or draft.directories != row.directories
+    change = PartitionChangeRecord(
+        row.partition,
+        row.topic_id,
+        draft.isr if has_new_isr else None,
+        draft.leader if begins_epoch else NO_LEADER_CHANGE,
+        draft.replicas if has_new_replicas else None,
+        None if target.removing == row.removing else target.removing,
+        None if target.adding == row.adding else target.adding,
+        -1 if draft.recovery == row.recovery else draft.recovery,
+        draft.directories if has_moved else None,
+        None if draft.elr == row.elr else draft.elr,
+        None if draft.last_known_elr == row.last_known_elr else draft.last_known_elr,
+    )
+    if begins_epoch or has_new_isr or change != PartitionChangeRecord(row.partition, row.topic_id):
+        return change
+    return None
 
 
 def build(

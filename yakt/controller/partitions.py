@@ -1,14 +1,8 @@
 """Decides about existing partitions: changes of the ISR (KIP-497), elections (KIP-460) and directories (KIP-858)."""
 
 from yakt.controller.decision import Decision, DecisionContext
-from yakt.controller.partition_change import (
-    ElectionType,
-    PartitionChangeBuilder,
-    PartitionTarget,
-    build,
-    election_type,
-    without,
-)
+from yakt.controller.leader_election import ElectionType, PartitionTarget
+from yakt.controller.partition_change import PartitionChangeBuilder, build, election_type, without
 from yakt.controller.replaced_disks import emptied_replicas, is_emptied_by
 from yakt.errors import RefusedError
 from yakt.image.lookups import find_partition

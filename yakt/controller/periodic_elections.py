@@ -7,7 +7,8 @@ work gets its turn in between. What one piece changes is an operation of its own
 import math
 from collections.abc import Callable
 
-from yakt.controller.partition_change import ANY_LEADER, ElectionType, PartitionChangeBuilder
+from yakt.controller.leader_election import ANY_LEADER, ElectionType
+from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.preferred_leaders import elect_one
 from yakt.ids import Instant
 from yakt.image.effective_configs import is_unclean_election_allowed

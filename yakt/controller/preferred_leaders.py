@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from itertools import islice
 
 from yakt.controller.decision import Decision, DecisionContext, Pieces
-from yakt.controller.partition_change import ANY_LEADER, ElectionType, PartitionChangeBuilder
+from yakt.controller.leader_election import ANY_LEADER, ElectionType
+from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.image.lookups import find_broker, find_topic
 from yakt.image.partition_table import NOT_PREFERRED, conditions_of

@@ -34,7 +34,7 @@ import attrs
 import msgspec
 
 from tests.controller.cluster import SETTINGS, Cluster
-from yakt.controller import eligible_leaders, partition_change
+from yakt.controller import eligible_leaders, leader_election
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid
 from yakt.lab.dev.releases import TRIED, Release, find_release
@@ -110,7 +110,7 @@ def steps(release: Release, directory: Path, seed: int, count: int) -> Iterator[
 
 def unclean_elections_as_in_kafka():
     """A patch with which an unclean election takes the first available replica, even one that is being added."""
-    return patch.object(partition_change, "choose_unclean", lambda _row, available, **_: available[0])
+    return patch.object(leader_election, "choose_unclean", lambda _row, available, **_: available[0])
 
 
 @unclean_elections_as_in_kafka()

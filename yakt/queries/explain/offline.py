@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from yakt.controller.partition_change import choose_unclean
+from yakt.controller.leader_election import choose_unclean
 from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.image import MetadataImage

@@ -1,0 +1,177 @@
+"""Chooses the leader of a partition. `partition_change` prepares the choice, and turns it into a record."""
+
+from collections.abc import Container, Sequence
+from enum import Enum
+
+import msgspec
+
+from yakt.controller.replaced_disks import emptied_replicas
+from yakt.ids import Uuid
+from yakt.image.state import State
+from yakt.metadata.directories import LOST, UNASSIGNED
+from yakt.metadata.records import NO_LEADER
+from yakt.metadata.rows import BrokerRow, PartitionRow
+
+
+class ElectionType(Enum):
+    """How a leader is chosen.
+
+    ONLINE keeps the leader if it may lead, or chooses the first replica that may: one in sync or, if the ISR is empty,
+    an eligible one. If there is neither, the last leader may come back (KIP-966), as in an unclean election. UNCLEAN
+    also considers replicas that are out of sync, if no other can lead. PREFERRED prefers the first replica to the
+    present leader.
+    """
+
+    ONLINE = "online"
+    UNCLEAN = "unclean"
+    PREFERRED = "preferred"
+
+
+# An Enum's members are slow to look up, and this one is needed for every partition.
+_PREFERRED = ElectionType.PREFERRED
+
+
+class PartitionTarget(msgspec.Struct, frozen=True, gc=False):
+    """What a partition is to become. None leaves a field as it is, and any leader may be elected."""
+
+    isr: tuple[int, ...] | None = None
+    replicas: tuple[int, ...] | None = None
+    removing: tuple[int, ...] | None = None
+    adding: tuple[int, ...] | None = None
+    directories: dict[int, Uuid] | None = None
+    """New directories by broker."""
+    recovery: int | None = None
+    leader: int | None = None
+    emptied: int | None = None
+    """A broker whose replica has lost its disk (see `replaced_disks`). `isr` and `directories` must agree with that."""
+    is_requested: bool = False
+    """Whether somebody has asked for the election, as opposed to the controller holding it by itself."""
+
+
+ANY_LEADER = PartitionTarget()
+"""Leaves the partition as it is, but for its leader."""
+
+
+class Draft(msgspec.Struct, gc=False):
+    """The next state of a partition, which each stage of `PartitionChangeBuilder.build` develops further."""
+
+    replicas: tuple[int, ...]
+    directories: tuple[Uuid, ...]
+    isr: tuple[int, ...]
+    recovery: int
+    last_known_elr: tuple[int, ...]
+    elr: tuple[int, ...] = ()
+    last_leader: int = NO_LEADER
+    """The replica that led last, if it may return once the ISR and the ELR are empty (KIP-966)."""
+    leader: int = NO_LEADER
+
+
+def choose_unclean(row: PartitionRow, available: Sequence[int], *, is_requested: bool) -> int:
+    """The replica that an unclean election chooses among the available ones, of which there must be one; or -1.
+
+    Kafka takes the first. But a reassignment lists its new replicas first, and they are empty if the partition was
+    already offline when they were added. So they come last here. If only they are available, an offline partition
+    waits for an old replica that has kept its disk, unless somebody requests the election.
+    """
+    chosen = min(available, key=lambda one: one in row.adding)
+    if chosen not in row.adding or is_requested or row.leader != NO_LEADER:
+        return chosen
+    return NO_LEADER if set(row.replicas).difference(row.adding, emptied_replicas(row)) else chosen
+
+
+class LeaderElection:
+    """Holds the elections of one operation. For the arguments, see `PartitionChangeBuilder`."""
+
+    def __init__(
+        self,
+        state: State,
+        also_active: int | None,
+        not_active: int | None,
+        new_registration: BrokerRow | None,
+        fenced_before: Container[int],
+    ) -> None:
+        self._state = state
+        self._also_active = also_active
+        self._not_active = not_active
+        self._new_registration = new_registration
+        self._fenced_before = fenced_before
+        self._may_lead: dict[tuple[int, Uuid], bool] = {}
+        """Whether a replica on this broker, in this directory, is available; for those that were looked up."""
+
+    def elect(
+        self, row: PartitionRow, draft: Draft, target: PartitionTarget, election: ElectionType
+    ) -> tuple[int, bool]:
+        """The new leader, or -1, and whether the election is unclean: whether the leader may lack records."""
+        if LOST in row.directories + draft.directories and election is ElectionType.UNCLEAN:
+            emptied = self._elect_emptied(row, draft, target)
+            if emptied != NO_LEADER:
+                return emptied, True
+        candidates = draft.isr or draft.elr
+        if target.leader is None and election is not _PREFERRED and self._leader_stays(row, draft, candidates):
+            return row.leader, False
+        available = self._available_replicas(draft)
+        named = target.leader
+        if named is not None and named in available and (named in candidates or election is ElectionType.UNCLEAN):
+            return named, named not in candidates
+        leader = _elect_cleanly(row, draft, candidates, available, election)
+        if leader != NO_LEADER:
+            return leader, False
+        if not candidates and draft.last_leader in available:
+            return draft.last_leader, True
+        if election is ElectionType.UNCLEAN and available:
+            leader = choose_unclean(row, available, is_requested=target.is_requested)
+        return leader, leader != NO_LEADER
+
+    def _leader_stays(self, row: PartitionRow, draft: Draft, candidates: tuple[int, ...]) -> bool:
+        leader = row.leader
+        if leader not in candidates or leader not in draft.replicas:
+            return False
+        return self._may_lead.get((leader, draft.directories[draft.replicas.index(leader)]), False)
+
+    def _available_replicas(self, draft: Draft) -> list[int]:
+        """The replicas on active brokers and in online directories, in their order."""
+        known = self._may_lead
+        available = []
+        for replica in zip(draft.replicas, draft.directories):  # noqa: B905  # with a keyword the call is much slower
+            may_lead = known.get(replica)
+            if may_lead is None:
+                may_lead = known[replica] = self._is_available(*replica)
+            if may_lead:
+                available.append(replica[0])
+        return available
+
+    def _elect_emptied(self, row: PartitionRow, draft: Draft, target: PartitionTarget) -> int:
+        """The emptied replica that an unclean election chooses, or -1.
+
+        Such a replica is chosen only if the operator names it, or if no replica has kept its disk. The replica that is
+        being emptied right now comes last, because the others may have copied some records from it.
+        """
+        emptied = emptied_replicas(row) + ([] if target.emptied is None else [target.emptied])
+        if target.leader is not None:
+            emptied = [one for one in emptied if one == target.leader]
+        elif not set(draft.replicas) <= set(emptied):
+            return NO_LEADER
+        return next(
+            (one for one in emptied if one in draft.replicas and self._is_available(one, UNASSIGNED)), NO_LEADER
+        )
+
+    def _is_available(self, broker_id: int, directory: Uuid) -> bool:
+        if broker_id == self._not_active or broker_id in self._fenced_before:
+            return False
+        broker = self._state.brokers.get(broker_id)
+        if self._new_registration is not None and broker_id == self._new_registration.id:
+            broker = self._new_registration
+        if broker is None or not (broker.active or broker_id == self._also_active):
+            return False
+        return broker.is_online(directory)
+
+
+def _elect_cleanly(
+    row: PartitionRow, draft: Draft, candidates: tuple[int, ...], available: list[int], election: ElectionType
+) -> int:
+    """The best available replica among the `candidates`, which have all committed records; -1 if there is none."""
+    preferred = draft.replicas[0] if draft.replicas and election is _PREFERRED else NO_LEADER
+    for broker_id in (preferred, row.leader, *available):
+        if broker_id in candidates and broker_id in available:
+            return broker_id
+    return NO_LEADER
