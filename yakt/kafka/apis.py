@@ -13,6 +13,7 @@ from yakt.kafka.messages import (
     configs,
     connections,
     fetch,
+    list_offsets,
     replicas,
     security,
     tokens,
@@ -134,6 +135,7 @@ UPDATE_RAFT_VOTER = _api(82, "UpdateRaftVoter", 0, 0, 0, voters)
 UNREGISTER_CONTROLLER = _api(94, "UnregisterController", 0, 0, 0, cluster, is_forwardable=True)
 
 # Only brokers answer these, so they are not in `APIS`.
+LIST_OFFSETS = Api(2, "ListOffsets", 1, 11, 6, list_offsets)
 METADATA = Api(3, "Metadata", 0, 13, 9, replicas)
 ALTER_REPLICA_LOG_DIRS = Api(34, "AlterReplicaLogDirs", 1, 2, 2, replicas)
 DESCRIBE_LOG_DIRS = Api(35, "DescribeLogDirs", 1, 5, 2, replicas)

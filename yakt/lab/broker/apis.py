@@ -17,7 +17,7 @@ def _offer(api: Api) -> Api:
 
 PRODUCE = _offer(Api(0, "Produce", 3, 13, 9, logs))
 FETCH = _offer(attrs.evolve(controller.FETCH, min_version=4))
-LIST_OFFSETS = _offer(Api(2, "ListOffsets", 1, 11, 6, logs))
+LIST_OFFSETS = _offer(controller.LIST_OFFSETS)
 METADATA = _offer(controller.METADATA)
 OFFSET_COMMIT = _offer(Api(8, "OffsetCommit", 2, 10, 8, offsets))
 OFFSET_FETCH = _offer(Api(9, "OffsetFetch", 1, 10, 6, offsets))

@@ -187,6 +187,13 @@ class Call:
         partition.check_leader(self.broker_id, leader_epoch)
         return partition
 
+    def replica(self, name: str, number: int, *, topic_id: Uuid = ZERO_UUID, leader_epoch: int = -1) -> Partition:
+        """A partition of which this broker has a replica. Raises RequestError."""
+        self.check_failure()
+        partition = self.shared.replicas.partitions[self.key(name, number, topic_id)]
+        partition.check_replica(self.broker_id, leader_epoch)
+        return partition
+
     def leader_hint(self, code: int, name: str, topic_id: Uuid, number: int) -> tuple[int, int]:
         """The leader and its epoch, with an error that sends the client there (KIP-951); otherwise -1 for both."""
         if code in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH):

@@ -139,9 +139,12 @@ class Log:
         """The batches below `end_offset`, from the one that contains `offset` on."""
         return map(self.batches.__getitem__, range(self._index(offset), self._index(end_offset)))
 
-    def find_time(self, timestamp: int) -> tuple[int, int] | None:
-        """The offset and timestamp of the first committed record that is not older than `timestamp`."""
-        for batch in self.between(self.start_offset, self.high_watermark):
+    def find_time(self, timestamp: int, end_offset: int | None = None) -> tuple[int, int] | None:
+        """The offset and timestamp of the first record that is not older than `timestamp`.
+
+        The search ends at `end_offset`, by default at the high watermark.
+        """
+        for batch in self.between(self.start_offset, self.high_watermark if end_offset is None else end_offset):
             if batch.max_timestamp >= timestamp:
                 for offset, found, _ in batch.records():
                     if found >= timestamp and (offset >= self.start_offset or batch.codec == ZSTD):

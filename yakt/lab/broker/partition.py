@@ -94,11 +94,17 @@ class Partition:
 
     def check_leader(self, broker_id: int, leader_epoch: int = -1) -> None:
         """Raise RequestError unless this broker leads, and in this epoch if a client names one (KIP-320)."""
-        if broker_id in self.logs and leader_epoch not in (-1, self.row.leader_epoch):
-            is_old = leader_epoch < self.row.leader_epoch
-            raise RequestError(ErrorCode.FENCED_LEADER_EPOCH if is_old else ErrorCode.UNKNOWN_LEADER_EPOCH)
+        self.check_replica(broker_id, leader_epoch)
         if broker_id != self.row.leader:
             raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+    def check_replica(self, broker_id: int, leader_epoch: int = -1) -> None:
+        """Like `check_leader`, for a request that a follower answers too."""
+        if broker_id not in self.logs:
+            raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if leader_epoch not in (-1, self.row.leader_epoch):
+            is_old = leader_epoch < self.row.leader_epoch
+            raise RequestError(ErrorCode.FENCED_LEADER_EPOCH if is_old else ErrorCode.UNKNOWN_LEADER_EPOCH)
 
     # --- records
 

@@ -15,6 +15,10 @@ from yakt.kafka.messages.replicas import MetadataRequest, MetadataResponse
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 
+LIST_OFFSETS = attrs.evolve(apis.LIST_OFFSETS, min_version=7, max_version=7)
+"""The first version that finds the record with the highest timestamp (KIP-734)."""
+FETCH = attrs.evolve(apis.FETCH, min_version=12, max_version=12)
+"""The only version that has both the names of topics and the check for a diverged log."""
 SENDABLE = (
     *apis.BEFORE_LOGIN,
     attrs.evolve(apis.METADATA, min_version=4),  # Earlier versions cannot forbid the creation of topics.
@@ -28,6 +32,8 @@ SENDABLE = (
     apis.LIST_PARTITION_REASSIGNMENTS,
     apis.ALTER_PARTITION_REASSIGNMENTS,
     apis.ELECT_LEADERS,
+    LIST_OFFSETS,
+    FETCH,
 )
 METADATA = SENDABLE[len(apis.BEFORE_LOGIN)]
 SILENCE_S = 15.0

@@ -74,6 +74,27 @@ def test_partitions_come_in_pages(stage: Stage, leader: Wire) -> None:
     assert (pages, cursor) == ([[("page-a", 0)], [("page-a", 1)], [("page-b", 0), ("page-b", 1)]], None)
 
 
+def test_a_follower_answers_the_debugging_replica_id(stage: Stage, leader: Wire, topic: str) -> None:
+    def find(timestamp, replica_id=-2):
+        asked = (logs.ListOffsetsTopic(topic, (logs.ListOffsetsPartition(0, -1, timestamp),)),)
+        [found] = follower.ask(apis.LIST_OFFSETS, logs.ListOffsetsRequest(replica_id, 0, asked), 7).topics[0].partitions
+        return found.error_code, found.offset, found.timestamp, found.leader_epoch
+
+    def end_of_epoch(epoch):
+        asked = fetch.FetchPartition(fetch_offset=99, last_fetched_epoch=epoch)
+        request = fetch.FetchRequest(replica_id=-2, topics=(fetch.FetchTopic(topic, partitions=(asked,)),))
+        [found] = follower.ask(apis.FETCH, request, 12).responses[0].partitions
+        return found.error_code, found.diverging_epoch.epoch, found.diverging_epoch.end_offset
+
+    with stage.wire(12) as follower:
+        assert eventually(lambda: find(-1), lambda found: not found[0]) == (0, 0, -1, 0)
+        assert find(-3) == (0, -1, -1, -1)
+        assert leader.produce(topic, encoded(b"a")) == (0, 0)
+        assert [find(-1), find(-2), find(-3)] == [(0, 1, -1, 0), (0, 0, -1, 0), (0, 0, NOW_MS, 0)]
+        assert find(-1, replica_id=-1)[0] == E.NOT_LEADER_OR_FOLLOWER
+        assert [end_of_epoch(0), end_of_epoch(1)] == [(0, 0, 1), (E.OFFSET_OUT_OF_RANGE, -1, -1)]
+
+
 def test_cluster_and_configs(leader: Wire, topic: str) -> None:
     described = leader.ask(apis.DESCRIBE_CLUSTER, cluster.DescribeClusterRequest(), 0)
     assert sorted(one.broker_id for one in described.brokers) == list(BROKERS)

@@ -8,6 +8,7 @@ import msgspec
 from yakt.image.access import NOBODY
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import fetch as wire
+from yakt.kafka.messages.list_offsets import DEBUGGING_REPLICA_ID, EARLIEST, EARLIEST_LOCAL, LATEST, MAX_TIMESTAMP
 from yakt.lab.broker.call import Call, wait_for
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.log import UNKNOWN_EPOCH, Log
@@ -19,10 +20,8 @@ from yakt.metadata.rows import BROKER_CONFIG
 
 READ_COMMITTED = 1
 """An isolation level."""
-LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL = -1, -2, -3, -4
-"""Timestamps that have a meaning of their own in ListOffsets. Lower ones ask about tiered storage."""
 SPECIAL_TIMES_SINCE = {LATEST: 1, EARLIEST: 1, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, -5: 9, -6: 11}
-"""The first version of ListOffsets that has each."""
+"""The first version of ListOffsets that has each special timestamp."""
 LEADER_HINT_SINCE = 16
 """Earlier versions of Fetch have a field for the leader, but none for its address."""
 OFFSET_NOT_AVAILABLE_SINCE = 5
@@ -58,6 +57,8 @@ class _Reading:
 
     def __init__(self, request: wire.FetchRequest, call: Call) -> None:
         self._call = call
+        is_debugging = DEBUGGING_REPLICA_ID in (request.replica_id, request.replica_state.replica_id)
+        self._find_partition = call.replica if is_debugging else call.partition
         self._size_max = min(request.max_bytes, call.shared.config.number("fetch.max.bytes"))
         self._isolation_level = request.isolation_level
         self._size = 0
@@ -74,10 +75,10 @@ class _Reading:
     def _read(self, topic: wire.FetchTopic, asked: wire.FetchPartition) -> wire.FetchPartitionResult:
         number, offset = asked.partition, asked.fetch_offset
         try:
-            partition = self._call.partition(
+            partition = self._find_partition(
                 topic.topic, number, topic_id=topic.topic_id, leader_epoch=asked.current_leader_epoch
             )
-            log = partition.log
+            log = partition.logs[self._call.broker_id]
             result = wire.FetchPartitionResult(
                 number, ErrorCode.NONE, log.high_watermark, log.stable_offset, log.start_offset, records=b""
             )
@@ -119,6 +120,8 @@ class _Reading:
 def list_offsets(request: logs.ListOffsetsRequest, call: Call) -> logs.ListOffsetsResponse:
     """The offset of the start of a log, of the end of what may be read, or of the first record from some time on."""
     counts = Counter((topic.name, one.partition_index) for topic in request.topics for one in topic.partitions)
+    is_debugging = request.replica_id == DEBUGGING_REPLICA_ID
+    find_partition = call.replica if is_debugging else call.partition
 
     def find(name: str, asked: logs.ListOffsetsPartition) -> logs.ListOffsetsPartitionResponse:
         number = asked.partition_index
@@ -129,13 +132,15 @@ def list_offsets(request: logs.ListOffsetsRequest, call: Call) -> logs.ListOffse
                 raise RequestError(ErrorCode.INVALID_REQUEST)
             if asked.timestamp < 0 and call.version < SPECIAL_TIMES_SINCE.get(asked.timestamp, call.version + 1):
                 raise RequestError(ErrorCode.UNSUPPORTED_VERSION)
-            partition = call.partition(name, number, leader_epoch=asked.current_leader_epoch)
+            partition = find_partition(name, number, leader_epoch=asked.current_leader_epoch)
         except RequestError as exc:
             return logs.ListOffsetsPartitionResponse(number, exc.code)
-        log, found = partition.log, None
-        end_offset = _visible_end(log, request.isolation_level)
+        log = partition.logs[call.broker_id]
+        found = None
+        end_offset = log.end_offset if is_debugging else _visible_end(log, request.isolation_level)
         if asked.timestamp == LATEST:
-            if log.high_watermark < partition.epoch_start_offset:  # the last leader may have named a higher one
+            # The last leader may have named a higher offset.
+            if not is_debugging and log.high_watermark < partition.epoch_start_offset:
                 is_known = call.version >= OFFSET_NOT_AVAILABLE_SINCE  # KIP-207
                 code = ErrorCode.OFFSET_NOT_AVAILABLE if is_known else ErrorCode.LEADER_NOT_AVAILABLE
                 return logs.ListOffsetsPartitionResponse(number, code)
@@ -143,10 +148,10 @@ def list_offsets(request: logs.ListOffsetsRequest, call: Call) -> logs.ListOffse
         elif asked.timestamp in (EARLIEST, EARLIEST_LOCAL):
             found = log.start_offset, -1
         elif asked.timestamp == MAX_TIMESTAMP:
-            batches = log.between(log.start_offset, log.high_watermark)
-            found = log.find_time(max((batch.max_timestamp for batch in batches), default=0))
+            batches = log.between(log.start_offset, end_offset if is_debugging else log.high_watermark)
+            found = log.find_time(max((batch.max_timestamp for batch in batches), default=0), end_offset)
         elif asked.timestamp >= 0:
-            found = log.find_time(asked.timestamp)
+            found = log.find_time(asked.timestamp, end_offset)
         if found is None or (found[0] >= end_offset and asked.timestamp not in (LATEST, EARLIEST, EARLIEST_LOCAL)):
             return logs.ListOffsetsPartitionResponse(number)
         offset, timestamp = found

@@ -1,6 +1,6 @@
-"""Produce, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and InitProducerId.
+"""Produce, OffsetForLeaderEpoch, DeleteRecords and InitProducerId.
 
-The messages of DescribeLogDirs can be imported from here too.
+The messages of ListOffsets and DescribeLogDirs can be imported from here too.
 """
 
 from typing import Annotated
@@ -8,13 +8,19 @@ from typing import Annotated
 import msgspec
 
 from yakt.ids import ZERO_UUID, Uuid
+from yakt.kafka.messages.list_offsets import ListOffsetsPartition as ListOffsetsPartition
+from yakt.kafka.messages.list_offsets import ListOffsetsPartitionResponse as ListOffsetsPartitionResponse
+from yakt.kafka.messages.list_offsets import ListOffsetsRequest as ListOffsetsRequest
+from yakt.kafka.messages.list_offsets import ListOffsetsResponse as ListOffsetsResponse
+from yakt.kafka.messages.list_offsets import ListOffsetsTopic as ListOffsetsTopic
+from yakt.kafka.messages.list_offsets import ListOffsetsTopicResponse as ListOffsetsTopicResponse
 from yakt.kafka.messages.replicas import DescribableLogDirTopic as DescribableLogDirTopic
 from yakt.kafka.messages.replicas import DescribeLogDirsPartition as DescribeLogDirsPartition
 from yakt.kafka.messages.replicas import DescribeLogDirsRequest as DescribeLogDirsRequest
 from yakt.kafka.messages.replicas import DescribeLogDirsResponse as DescribeLogDirsResponse
 from yakt.kafka.messages.replicas import DescribeLogDirsResult as DescribeLogDirsResult
 from yakt.kafka.messages.replicas import DescribeLogDirsTopic as DescribeLogDirsTopic
-from yakt.wire.schema import Int8, Int16, Int32, Int64, wire
+from yakt.wire.schema import Int16, Int32, Int64, wire
 
 
 class ProducePartition(msgspec.Struct, frozen=True, gc=False):
@@ -73,42 +79,6 @@ class ProduceResponse(msgspec.Struct, frozen=True, gc=False):
     responses: tuple[ProduceTopicResult, ...] = ()
     throttle_time_ms: Int32 = 0
     node_endpoints: Annotated[tuple[ProduceNodeEndpoint, ...], wire(since=10, tag=0)] = ()
-
-
-class ListOffsetsPartition(msgspec.Struct, frozen=True, gc=False):
-    partition_index: Int32 = 0
-    current_leader_epoch: Annotated[Int32, wire(since=4)] = -1
-    timestamp: Int64 = 0
-
-
-class ListOffsetsTopic(msgspec.Struct, frozen=True, gc=False):
-    name: str = ""
-    partitions: tuple[ListOffsetsPartition, ...] = ()
-
-
-class ListOffsetsRequest(msgspec.Struct, frozen=True, gc=False):
-    replica_id: Int32 = 0
-    isolation_level: Annotated[Int8, wire(since=2)] = 0
-    topics: tuple[ListOffsetsTopic, ...] = ()
-    timeout_ms: Annotated[Int32, wire(since=10)] = 0
-
-
-class ListOffsetsPartitionResponse(msgspec.Struct, frozen=True, gc=False):
-    partition_index: Int32 = 0
-    error_code: Int16 = 0
-    timestamp: Int64 = -1
-    offset: Int64 = -1
-    leader_epoch: Annotated[Int32, wire(since=4)] = -1
-
-
-class ListOffsetsTopicResponse(msgspec.Struct, frozen=True, gc=False):
-    name: str = ""
-    partitions: tuple[ListOffsetsPartitionResponse, ...] = ()
-
-
-class ListOffsetsResponse(msgspec.Struct, frozen=True, gc=False):
-    throttle_time_ms: Annotated[Int32, wire(since=2)] = 0
-    topics: tuple[ListOffsetsTopicResponse, ...] = ()
 
 
 class OffsetForLeaderPartition(msgspec.Struct, frozen=True, gc=False):
