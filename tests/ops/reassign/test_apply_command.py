@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import json
+import os
 import random
 import shlex
 import signal
@@ -211,7 +212,8 @@ def test_a_terminal_gets_a_progress_bar(cluster, path):
     cluster.lag(13)
     write_plan(path, {("bar", 0): [12], ("bar", 1): [13], ("bar", 2): [13]})
     program, *rest = yakt_command(*words(cluster, "apply", path, "--throttle", "none"))
-    with pexpect.spawn(program, rest, encoding="utf-8", timeout=WAIT_S, dimensions=(24, 120)) as terminal:
+    env = {**os.environ, "TERM": "xterm"}
+    with pexpect.spawn(program, rest, env=env, encoding="utf-8", timeout=WAIT_S, dimensions=(24, 120)) as terminal:
         terminal.expect(r"skipped +bar:2 +the topic has no such partition")
         terminal.expect(r"\[#{10}-{10}\] \d:\d\d:\d\d left, 0 B to copy; 1 done, 1 moving, 0 waiting")
         cluster.start(13)

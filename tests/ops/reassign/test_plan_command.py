@@ -55,21 +55,30 @@ def test_json_and_a_plan_without_moves(capsys):
     assert rows[3:] == [{"_": "ok", "partitions": 0, "moves": 0, "leaders": 0}]
 
 
+def at_a_terminal(monkeypatch):
+    monkeypatch.setenv("TERM", "xterm")
+    for stream in sys.stdout, sys.stderr:
+        monkeypatch.setattr(stream, "isatty", lambda: True)
+
+
 def test_a_terminal_gets_progress_and_a_table(capsys, monkeypatch):
     monkeypatch.setattr(plan_command, "PROGRESS_S", 0)
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
-    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    at_a_terminal(monkeypatch)
     assert plan("p.json", "--drain", "3", *SOURCE) == 0
     out, err = capsys.readouterr()
     assert out.splitlines()[::3] == ["broker  replicas  leads  gets  gives", "     3     2 → 0  1 → 0     0      2"]
     assert "Placing replicas" in err
 
 
-def test_a_terminal_gets_lines_if_the_environment_asks_for_them(capsys, monkeypatch):
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
-    monkeypatch.setenv("YAKT_RAW", "1")
-    assert plan("p.json", "--drain", "3", *SOURCE) == 0
-    assert "- broker id=3 replicas=[2,0]" in capsys.readouterr().out
+@pytest.mark.parametrize("how", ["YAKT_RAW=1", "TERM=dumb", "--raw"])
+def test_a_terminal_gets_only_lines_on_request(capsys, monkeypatch, how):
+    monkeypatch.setattr(plan_command, "PROGRESS_S", 0)
+    at_a_terminal(monkeypatch)
+    if "=" in how:
+        monkeypatch.setenv(*how.split("="))
+    assert plan("p.json", "--drain", "3", *SOURCE, *[how] * (how == "--raw")) == 0
+    out, err = capsys.readouterr()
+    assert ("- broker id=3 replicas=[2,0]" in out, err) == (True, "")
 
 
 def test_the_manual_shows_the_table_of_its_example(tmp_path, capsys, monkeypatch):
@@ -77,7 +86,7 @@ def test_the_manual_shows_the_table_of_its_example(tmp_path, capsys, monkeypatch
     assignment = json.loads(re.search("topic create orders assignment=(.*)", page)[1])
     rows = [{"topic": "orders", "partition": number, "replicas": one} for number, one in enumerate(assignment)]
     (tmp_path / "current.json").write_text(json.dumps({"partitions": rows}))
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    at_a_terminal(monkeypatch)
     assert plan("p.json", "--drain", "14", *SOURCE[:3], "11=r1,12=r2,13=r3,14=r1,15=r2") == 0
     assert capsys.readouterr().out in page
 

@@ -47,7 +47,7 @@ async def test_a_stop_needs_two_observations(tmp_path, monkeypatch, role, happen
         if "unreachable" not in happens:
             listener.listen()
         server = Server(11 if role == "broker" else 2, role, Address(*listener.getsockname()))
-        with closing(module.Restarts({server: []}, 3, file, Report(as_json=False, is_for_person=False))) as restarts:
+        with closing(module.Restarts({server: []}, 3, file, Report())) as restarts:
             await restarts.watchers[server].connect()
             with socket.socket() if "unreachable" in happens else listener.accept()[0] as accepted:
                 if "refuse" in happens:

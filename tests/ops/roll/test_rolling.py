@@ -46,7 +46,7 @@ async def test_no_command_runs_on_an_outdated_check(tmp_path, monkeypatch, autoj
         await rolling.Roll(
             prober=SimpleNamespace(probe=probe, links=SimpleNamespace(cluster_id="c")),
             file=file,
-            report=Report(as_json=False, is_for_person=False),
+            report=Report(),
             rules=Rules(only=frozenset([2])),  # This controller has no address, so nothing is connected to.
             command=["true", "{id}"],
             timeout_s=0.1,

@@ -45,6 +45,9 @@ BROKERS_AT_ONCE = 32
 PREFERRED_ELECTION = 0
 FENCED_BROKERS_SINCE = 2
 """The first version of DescribeCluster that can list fenced brokers (KIP-1073)."""
+QUORUM_REQUEST = cluster.DescribeQuorumRequest(
+    (cluster.DescribeQuorumTopic(METADATA_TOPIC, (cluster.DescribeQuorumPartition(0),)),)
+)
 _TRANSIENT = (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER, ErrorCode.BROKER_NOT_AVAILABLE)
 _NO_SUCH_TOPIC = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
@@ -166,7 +169,7 @@ class Admin:
         requests: list[tuple[replicas.MetadataRequestTopic, ...] | None] = [None]
         if names is not None:
             named = [replicas.MetadataRequestTopic(name=name) for name in names]
-            requests = [*_chunks(named, TOPICS_MAX)] or [()]
+            requests = [*chunks(named, TOPICS_MAX)] or [()]
         found: dict[str, TopicState] = {}
         brokers: dict[int, Broker] = {}
         for asked in requests:
@@ -208,10 +211,10 @@ class Admin:
         Brokers before Kafka 4.1 do not know `allow_replication_factor_change`, and always allow it.
         """
         failures = {}
-        for chunk in _chunks(list(targets), PARTITIONS_MAX):
+        for chunk in chunks(list(targets), PARTITIONS_MAX):
             asked = tuple(
                 topics.ReassignableTopic(name, tuple(topics.ReassignablePartition(n, targets[name, n]) for n in ns))
-                for name, ns in _by_topic(chunk)
+                for name, ns in by_topic(chunk)
             )
             request = topics.AlterPartitionReassignmentsRequest(TIMEOUT_MS, allow_replication_factor_change, asked)
             response: topics.AlterPartitionReassignmentsResponse = await self._ask(
@@ -226,8 +229,8 @@ class Admin:
     async def elect_preferred(self, partitions: Iterable[PartitionName]) -> dict[PartitionName, Failure]:
         """Make the first replica the leader. Returns the partitions for which it does not lead afterwards."""
         failures = {}
-        for chunk in _chunks(list(partitions), PARTITIONS_MAX):
-            asked = tuple(topics.ElectLeadersTopicPartitions(*one) for one in _by_topic(chunk))
+        for chunk in chunks(list(partitions), PARTITIONS_MAX):
+            asked = tuple(topics.ElectLeadersTopicPartitions(*one) for one in by_topic(chunk))
             request = topics.ElectLeadersRequest(PREFERRED_ELECTION, asked, TIMEOUT_MS)
             response: topics.ElectLeadersResponse = await self._ask(apis.ELECT_LEADERS, request)
             for topic in response.replica_election_results:
@@ -276,7 +279,7 @@ class Admin:
 
         async def describe(broker_id: int) -> list[LogDir] | Failure:
             names = wanted[broker_id]
-            asked = None if names is None else tuple(replicas.DescribableLogDirTopic(*one) for one in _by_topic(names))
+            asked = None if names is None else tuple(replicas.DescribableLogDirTopic(*one) for one in by_topic(names))
             if asked is not None and len(asked) > TOPICS_MAX:
                 asked = None
             response = await self._ask_broker(broker_id, apis.DESCRIBE_LOG_DIRS, replicas.DescribeLogDirsRequest(asked))
@@ -284,9 +287,9 @@ class Admin:
                 return response
             if response.error_code:
                 return Failure(response.error_code)
-            return [_log_dir(result) for result in response.results if with_failed or not result.error_code]
+            return [log_dir_of(result) for result in response.results if with_failed or not result.error_code]
 
-        return await _for_each_broker(wanted, describe)
+        return await for_each_broker(wanted, describe)
 
     async def choose_log_dirs(
         self, paths: Mapping[int, Mapping[PartitionName, str]]
@@ -300,7 +303,7 @@ class Admin:
         async def choose(broker_id: int) -> dict[PartitionName, Failure]:
             own, dirs = paths[broker_id], []
             for path in dict.fromkeys(own.values()):
-                named = _by_topic(name for name in own if own[name] == path)
+                named = by_topic(name for name in own if own[name] == path)
                 asked = tuple(replicas.AlterReplicaLogDirTopic(*one) for one in named)
                 dirs.append(replicas.AlterReplicaLogDir(path, asked))
             request = replicas.AlterReplicaLogDirsRequest(tuple(dirs))
@@ -314,15 +317,14 @@ class Admin:
                 if one.error_code not in (ErrorCode.NONE, ErrorCode.REPLICA_NOT_AVAILABLE)
             }
 
-        return await _for_each_broker(paths, choose)
+        return await for_each_broker(paths, choose)
 
     async def describe_quorum(self) -> cluster.DescribeQuorumPartitionResult | Failure | None:
         """The leader, voters and observers of the metadata quorum. None if there is none, as in ZooKeeper mode."""
         if not await self._links.offers(apis.DESCRIBE_QUORUM):
             return None
-        topic = cluster.DescribeQuorumTopic(METADATA_TOPIC, (cluster.DescribeQuorumPartition(0),))
         response: cluster.DescribeQuorumResponse = await self._links.ask_any(
-            apis.DESCRIBE_QUORUM, cluster.DescribeQuorumRequest((topic,)), lambda got: _trouble_of((got,))
+            apis.DESCRIBE_QUORUM, QUORUM_REQUEST, lambda got: _trouble_of((got,))
         )
         found = [partition for one in response.topics for partition in one.partitions]
         if response.error_code or not found:
@@ -368,13 +370,13 @@ class Admin:
             else:
                 take(response)
 
-        for chunk in _chunks([one for one in found if one.kind != BROKER_CONFIG], RESOURCES_MAX):
+        for chunk in chunks([one for one in found if one.kind != BROKER_CONFIG], RESOURCES_MAX):
             take(await self._links.ask_any(api, request_for(chunk), lambda got: _trouble_of(results_of(got))))
-        await _for_each_broker([int(one.name) for one in found if one.kind == BROKER_CONFIG], ask_itself)
+        await for_each_broker([int(one.name) for one in found if one.kind == BROKER_CONFIG], ask_itself)
         return found
 
 
-async def _for_each_broker(ids: Iterable[int], work: Callable[[int], Awaitable[_T]]) -> dict[int, _T]:
+async def for_each_broker(ids: Iterable[int], work: Callable[[int], Awaitable[_T]]) -> dict[int, _T]:
     """Do `work` for all brokers concurrently, so that several unresponsive brokers cost only one timeout."""
     results: dict[int, _T] = {}
     limiter = trio.CapacityLimiter(BROKERS_AT_ONCE)
@@ -392,11 +394,12 @@ async def _for_each_broker(ids: Iterable[int], work: Callable[[int], Awaitable[_
     return results
 
 
-def _chunks(items: Sequence[_T], size: int) -> Iterator[tuple[_T, ...]]:
+def chunks(items: Sequence[_T], size: int) -> Iterator[tuple[_T, ...]]:
+    """The items in pieces that each fit into one request."""
     return (tuple(items[start : start + size]) for start in range(0, len(items), size))
 
 
-def _by_topic(partitions: Iterable[PartitionName]) -> list[tuple[str, tuple[int, ...]]]:
+def by_topic(partitions: Iterable[PartitionName]) -> list[tuple[str, tuple[int, ...]]]:
     numbers = defaultdict(list)
     for name, number in partitions:
         numbers[name].append(number)
@@ -442,7 +445,7 @@ def _configs_of(result: configs.DescribeConfigsResult) -> dict[str, Config]:
     return {one.name: Config(one.value, one.config_source == own) for one in result.configs}
 
 
-def _log_dir(result: replicas.DescribeLogDirsResult) -> LogDir:
+def log_dir_of(result: replicas.DescribeLogDirsResult) -> LogDir:
     """Convert Kafka's result. A future replica is a second copy that is on its way to another disk of the same broker,
     and is left out.
     """

@@ -18,11 +18,10 @@ from yakt import __version__
 from yakt.kafka import apis
 from yakt.kafka.apis import Api
 from yakt.kafka.client import KafkaError, KafkaRefusalError
-from yakt.kafka.fetch import METADATA_TOPIC
 from yakt.kafka.messages import cluster
 from yakt.kafka.messages.connections import ApiVersionsRequest, ApiVersionsResponse
 from yakt.net.address import Address
-from yakt.ops.brokers.admin import BROKERS_AT_ONCE, Failure
+from yakt.ops.brokers.admin import QUORUM_REQUEST, Failure, for_each_broker
 from yakt.ops.brokers.broker_links import METADATA, ONLY_BROKERS, BrokerLinks, ContactLost, some_reasons
 from yakt.ops.brokers.description import Doubt, Quorum
 
@@ -36,9 +35,6 @@ TRIES_MAX = 3
 PERMISSIONS = "the user in --command-config needs Describe and DescribeConfigs on the cluster and on all topics"
 
 _VERSIONS = ApiVersionsRequest("yakt", __version__)
-_QUORUM = cluster.DescribeQuorumRequest(
-    (cluster.DescribeQuorumTopic(METADATA_TOPIC, (cluster.DescribeQuorumPartition(0),)),)
-)
 
 
 class Liveness(NamedTuple):
@@ -77,23 +73,16 @@ async def ask_each(
 ) -> dict[int, Doubt]:
     """Call `ask` for all brokers concurrently. Returns a doubt for each broker for which it has raised KafkaError."""
     doubts: dict[int, Doubt] = {}
-    limiter = trio.CapacityLimiter(BROKERS_AT_ONCE)
 
     async def ask_one(broker_id: int) -> None:
         try:
-            async with limiter:
-                await ask(broker_id, brokers[broker_id])
+            await ask(broker_id, brokers[broker_id])
         except KafkaRefusalError as exc:
             doubts[broker_id] = Doubt(str(exc), is_lasting=True)
         except KafkaError as exc:
             doubts[broker_id] = Doubt(f"broker {broker_id} is not fenced, but does not answer: {exc}", broker=broker_id)
 
-    try:
-        async with trio.open_nursery() as nursery:
-            for broker_id in brokers:
-                nursery.start_soon(ask_one, broker_id)
-    except* KeyboardInterrupt:
-        raise KeyboardInterrupt from None  # The command line expects a bare exception, not an exception group.
+    await for_each_broker(brokers, ask_one)
     return dict(sorted(doubts.items()))
 
 
@@ -167,7 +156,9 @@ class Prober:
         return found
 
     async def _quorum(self, source: Address) -> Quorum:
-        response: cluster.DescribeQuorumResponse = await ask_briefly(self.links, source, apis.DESCRIBE_QUORUM, _QUORUM)
+        response: cluster.DescribeQuorumResponse = await ask_briefly(
+            self.links, source, apis.DESCRIBE_QUORUM, QUORUM_REQUEST
+        )
         states = [state for topic in response.topics[:1] for state in topic.partitions[:1]]
         for code in (response.error_code, *(state.error_code for state in states)):
             check_error(apis.DESCRIBE_QUORUM, code)

@@ -1,6 +1,6 @@
 """Brokers, their disks and replica lists as values. Pure code may import this module."""
 
-from collections.abc import Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import NamedTuple
 
 PartitionName = tuple[str, int]
@@ -35,3 +35,8 @@ class LogDir(NamedTuple):
     def takes_replicas(self) -> bool:
         """Whether Kafka can create a replica here."""
         return not (self.is_cordoned or self.is_failed)
+
+
+def undescribed(directories: Iterable[LogDir], described_topics: Container[str]) -> list[PartitionName]:
+    """The stored replicas whose topics Metadata has left out, as it does with those that the user may not describe."""
+    return [name for one in directories for name in one.sizes if name[0] not in described_topics]

@@ -19,10 +19,11 @@ from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, OFF, SUPPORTED
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.net.address import Address
-from yakt.ops.brokers.admin import FENCED_BROKERS_SINCE, RESOURCES_MAX, TIMEOUT_MS
+from yakt.ops.brokers.admin import FENCED_BROKERS_SINCE, RESOURCES_MAX, TIMEOUT_MS, chunks, log_dir_of
 from yakt.ops.brokers.broker_links import METADATA, BrokerLinks, ContactLost
 from yakt.ops.brokers.description import Description, Doubt, Eligible
 from yakt.ops.brokers.liveness import PERMISSIONS, Liveness, Prober, ask_briefly, ask_each, check_error
+from yakt.ops.brokers.model import LogDir, undescribed
 
 ATTEMPTS = 3
 KEYS = (MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION)
@@ -71,7 +72,7 @@ class _Reading:
         answering = {broker_id: unfenced[broker_id] for broker_id in broker_configs}
         refilling = await self._refilling(found, answering)
         if has_authorizer:
-            await self._check_hidden_topics(names, answering)
+            await self._check_hidden_topics(set(names), answering)
         return Description(
             cluster_id=self._links.cluster_id or "",
             offset=liveness.versions.finalized_features_epoch + 1,
@@ -88,8 +89,8 @@ class _Reading:
             doubts=list(dict.fromkeys(self._doubts)),
         )
 
-    async def _ask(self, api: Api, request: Any) -> Any:
-        response = await self._links.ask_at(self._liveness.source, api, request)
+    async def _ask(self, api: Api, request: Any, address: Address | None = None) -> Any:
+        response = await self._links.ask_at(address or self._liveness.source, api, request)
         check_error(api, getattr(response, "error_code", 0))
         return response
 
@@ -164,7 +165,7 @@ class _Reading:
         eligible: Eligible = {}
         short = [one for one in found if any(len(row.isr_nodes) < len(row.replica_nodes) for row in one.partitions)]
         with self._refusal_as_doubt():
-            for names in _chunks([topic.name or "" for topic in short]):
+            for names in chunks([topic.name or "" for topic in short], RESOURCES_MAX):
                 asked, cursor = tuple(map(replicas.TopicRequest, names)), None
                 while True:
                     page = await self._ask(api, replicas.DescribeTopicPartitionsRequest(asked, cursor=cursor))
@@ -187,7 +188,7 @@ class _Reading:
 
     async def _topic_configs(self, names: Sequence[str]) -> dict[str, dict[str, str]]:
         found = {}
-        for chunk in _chunks(names):
+        for chunk in chunks(names, RESOURCES_MAX):
             resources = tuple(configs.DescribeConfigsResource(TOPIC_CONFIG, name, KEYS) for name in chunk)
             response = await self._ask(apis.DESCRIBE_CONFIGS, configs.DescribeConfigsRequest(resources))
             if len(response.results) != len(chunk):
@@ -225,6 +226,10 @@ class _Reading:
         self._doubts += (await ask_each(brokers, ask)).values()
         return dict(sorted(found.items())), authorizers != {""}
 
+    async def _log_dirs(self, address: Address, *, with_replicas: bool) -> list[LogDir]:
+        request = replicas.DescribeLogDirsRequest(None if with_replicas else ())
+        return list(map(log_dir_of, (await self._ask(apis.DESCRIBE_LOG_DIRS, request, address)).results))
+
     async def _refilling(
         self, found: Sequence[replicas.MetadataResponseTopic], brokers: Mapping[int, Address]
     ) -> frozenset[int]:
@@ -233,16 +238,14 @@ class _Reading:
         refilling: set[int] = set()
 
         async def ask(broker_id: int, address: Address) -> None:
-            response = await self._links.ask_at(address, apis.DESCRIBE_LOG_DIRS, replicas.DescribeLogDirsRequest(()))
-            check_error(apis.DESCRIBE_LOG_DIRS, response.error_code)
-            if not any(result.error_code for result in response.results):
+            if not any(one.is_failed for one in await self._log_dirs(address, with_replicas=False)):
                 refilling.add(broker_id)
 
         self._doubts += (await ask_each({one: brokers[one] for one in affected & brokers.keys()}, ask)).values()
         return frozenset(refilling)
 
-    async def _check_hidden_topics(self, visible: Sequence[str], brokers: Mapping[int, Address]) -> None:
-        """Metadata silently omits the topics that the user may not describe, but DescribeLogDirs lists all replicas.
+    async def _check_hidden_topics(self, visible: set[str], brokers: Mapping[int, Address]) -> None:
+        """Add a doubt if the brokers store topics that the user may not describe.
 
         A name that only the log directories have can also belong to a topic that has just been deleted or created.
         Metadata tells these cases apart when it is asked for that name. The names themselves are never shown.
@@ -250,20 +253,14 @@ class _Reading:
         stored: set[str] = set()
 
         async def ask(_broker_id: int, address: Address) -> None:
-            response = await self._links.ask_at(address, apis.DESCRIBE_LOG_DIRS, replicas.DescribeLogDirsRequest(None))
-            check_error(apis.DESCRIBE_LOG_DIRS, response.error_code)
-            stored.update(topic.name for result in response.results for topic in result.topics if topic.partitions)
+            stored.update(name for name, _ in undescribed(await self._log_dirs(address, with_replicas=True), visible))
 
         self._doubts += (await ask_each(brokers, ask)).values()
         hidden = 0
-        for names in _chunks(sorted(stored.difference(visible))):
+        for names in chunks(sorted(stored), RESOURCES_MAX):
             asked = tuple(replicas.MetadataRequestTopic(name=name) for name in names)
             response = await self._ask(METADATA, replicas.MetadataRequest(asked, allow_auto_topic_creation=False))
             hidden += sum(topic.error_code not in (ErrorCode.NONE, _DELETED) for topic in response.topics)
         if hidden:
             are = "1 topic is" if hidden == 1 else f"{hidden} topics are"
             self._doubts.append(Doubt(f"{are} hidden: {PERMISSIONS}", is_lasting=True))
-
-
-def _chunks(names: Sequence[str]) -> Iterator[Sequence[str]]:
-    return (names[start : start + RESOURCES_MAX] for start in range(0, len(names), RESOURCES_MAX))

@@ -1,22 +1,19 @@
 """`yakt reassign plan`: reads the assignment from a source, plans, writes the file, and shows the effects."""
 
 import argparse
-import json
-import sys
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
-from yakt.client.exit_status import DONE
-from yakt.client.output import Progress, complain
-from yakt.client.printing import wants_raw_lines
+from yakt.client.exit_status import DONE, TROUBLE
+from yakt.client.output import complain
 from yakt.config.arguments import parsed_by
-from yakt.line.replies import format_end, format_row
-from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.metadata.answers import Pairs, Row
 from yakt.ops.brokers.broker_links import ContactLost, Unreachable
 from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments
+from yakt.ops.brokers.terminal import Terminal, add_format_arguments
 from yakt.ops.reassign import plan_file, sources
 from yakt.ops.reassign.disk_arguments import add_max_disk_use
 from yakt.ops.reassign.model import Assignment, Broker, Replicas, Topic
@@ -73,7 +70,7 @@ def add_verb(verbs: Any) -> None:
     add("--ignore-racks", action="store_true", help="plan as if no broker had a rack")
     add_max_disk_use(parser, f"{MAX_DISK_USE:g}")
     add("--overwrite", action="store_true", help="replace FILE if it exists")
-    add("--json", action="store_true", help="print one JSON object per line")
+    add_format_arguments(parser)
     add(
         "--from",
         dest="source",
@@ -111,19 +108,22 @@ def run(arguments: argparse.Namespace) -> int:
         arguments.usage_error(fault)
     if not arguments.overwrite:  # Planning can take a minute, so this is checked before as well.
         plan_file.check_is_new(arguments.file)
+    terminal = Terminal(as_json=arguments.json, is_raw=arguments.raw)
     try:
-        _plan(arguments, goals)
+        _plan(arguments, goals, terminal)
     except (Unreachable, ContactLost, UsageError) as exc:
         complain(f"yakt: {exc}")
         return exc.exit_status
-    return DONE
+    return DONE if terminal.output.failure is None else TROUBLE
 
 
-def _plan(arguments: argparse.Namespace, goals: Goals) -> None:
+def _plan(arguments: argparse.Namespace, goals: Goals, terminal: Terminal) -> None:
     with sources.without_collections():
         assignment = _read_assignment(arguments)
-        with _PlanningProgress() as progress:
-            plan = planning.plan(assignment, goals, progress.show)
+        try:
+            plan = planning.plan(assignment, goals, _PlanningProgress(terminal).show)
+        finally:
+            terminal.clear()
         plan_file.create(arguments.file, plan, overwrite=arguments.overwrite)
         counts = Effects(assignment, plan)
 
@@ -132,7 +132,12 @@ def _plan(arguments: argparse.Namespace, goals: Goals) -> None:
     end: Pairs = {"partitions": len(plan.entries), "moves": counts.gets.total(), "leaders": counts.leader_changes}
     if assignment.storage is not None:
         end["bytes"] = counts.bytes.total()
-    _print(rows, end, as_json=arguments.json)
+    if terminal.is_for_person:
+        terminal.output.write("".join(f"{line}\n" for line in _table(rows)))
+    else:
+        for row in rows:
+            terminal.print_row(Row("broker", row))
+    terminal.end(end)
     for text in effects.warnings(assignment, goals, plan, counts):
         complain(f"yakt: warning: {text}")
 
@@ -209,21 +214,14 @@ def _read_assignment(arguments: argparse.Namespace) -> Assignment:
 class _PlanningProgress:
     """Shows progress at a terminal while planning takes long. The total number of steps is not known in advance."""
 
-    def __init__(self) -> None:
-        self._line = Progress()
+    def __init__(self, terminal: Terminal) -> None:
+        self._terminal = terminal
         self._started_at = self._shown_at = time.monotonic()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self._shown_at != self._started_at:
-            self._line.clear()
 
     def show(self, stage: str, steps: int) -> None:
         if (now := time.monotonic()) - self._shown_at >= PROGRESS_S:
             self._shown_at = now
-            self._line.show(f"Placing {stage}: {steps:,} steps after {now - self._started_at:.0f} s")
+            self._terminal.show_status(f"Placing {stage}: {steps:,} steps after {now - self._started_at:.0f} s")
 
 
 def _row(broker_id: int, counts: Effects, *, has_sizes: bool) -> Pairs:
@@ -238,15 +236,6 @@ def _row(broker_id: int, counts: Effects, *, has_sizes: bool) -> Pairs:
         row["bytes"] = counts.bytes[broker_id]
         row["stored"] = [counts.stored_before[broker_id], counts.stored_after[broker_id]]
     return row
-
-
-def _print(rows: Sequence[Pairs], end: Pairs, *, as_json: bool) -> None:
-    if as_json:
-        print(*(json.dumps({"_": "broker", **row}) for row in rows), json.dumps({"_": "ok", **end}), sep="\n")
-    elif sys.stdout is not None and sys.stdout.isatty() and not wants_raw_lines():
-        print(*_table(rows), format_end(Answer(end)), sep="\n", end="")
-    else:
-        print(*(format_row(Row("broker", row)) for row in rows), format_end(Answer(end)), sep="", end="")
 
 
 def _table(rows: Sequence[Pairs]) -> Iterator[str]:

@@ -24,8 +24,9 @@ from yakt.image.image import MetadataImage
 from yakt.logfiles.findings import doubts_about
 from yakt.logfiles.state import open_state
 from yakt.metadata.printable import printable
-from yakt.ops.brokers.admin import Admin, Failure, LogDir, PartitionName, PartitionState
+from yakt.ops.brokers.admin import Admin, Failure, LogDir, PartitionName, PartitionState, chunks
 from yakt.ops.brokers.cluster_arguments import all_rows, open_admin, open_node
+from yakt.ops.brokers.model import undescribed
 from yakt.ops.reassign.model import Assignment, Broker, Storage, Topic
 from yakt.ops.reassign.volumes import as_one_directory, volumes_of
 
@@ -94,8 +95,7 @@ async def assignment_of_brokers(admin: Admin) -> Assignment:
     registered = await admin.registered_brokers()
     storage = await _inspect_disks(admin, [one.id for one in registered.values() if not one.is_fenced])
     metadata = await admin.metadata()
-    # Metadata silently leaves out the topics that the user may not describe, but DescribeLogDirs does not.
-    if hidden := {name for name, _ in storage.sizes} - metadata.topics.keys():
+    if hidden := {name for own in storage.log_dirs.values() for name, _ in undescribed(own, metadata.topics)}:
         _warn(
             f"the plan leaves out topics that the brokers store but do not describe ({_some(sorted(hidden))}): unless "
             "they were just deleted, give --command-config a user who may describe all topics"
@@ -131,9 +131,8 @@ async def _inspect_disks(admin: Admin, broker_ids: Sequence[int]) -> Storage:
     log_dirs: dict[int, list[LogDir]] = {}
     sizes: dict[PartitionName, int] = {}
     failures: dict[int, Failure] = {}
-    for start in range(0, len(broker_ids), BROKERS_AT_ONCE):
-        some = dict.fromkeys(broker_ids[start : start + BROKERS_AT_ONCE])
-        found = await admin.describe_log_dirs(some, with_failed=True)
+    for some in chunks(broker_ids, BROKERS_AT_ONCE):
+        found = await admin.describe_log_dirs(dict.fromkeys(some), with_failed=True)
         for broker_id, directories in found.items():
             if isinstance(directories, Failure):
                 failures[broker_id] = directories

@@ -1,7 +1,6 @@
 """The arguments of `yakt roll`, its signals and its exit status. `rolling` does the work."""
 
 import argparse
-import os
 import re
 import signal
 from itertools import pairwise
@@ -9,10 +8,8 @@ from pathlib import Path
 
 import trio
 
-from yakt.client.connection_options import FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, REFUSED, TROUBLE, UNKNOWN
 from yakt.client.output import complain
-from yakt.client.printing import wants_raw_lines
 from yakt.client.units import parse_duration_ms
 from yakt.config.arguments import parsed_by
 from yakt.errors import YaktError
@@ -20,6 +17,7 @@ from yakt.metadata.printable import printable
 from yakt.ops.brokers.broker_links import ContactLost, Unreachable
 from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments, open_links
 from yakt.ops.brokers.liveness import Prober
+from yakt.ops.brokers.terminal import add_format_arguments, run_until_signal
 from yakt.ops.roll.report import Report
 from yakt.ops.roll.roll_file import RollFile, open_roll_file
 from yakt.ops.roll.rolling import Roll, StoppedError
@@ -96,8 +94,7 @@ A server is restarted only if WHATIF calls that safe. After an interruption, run
         help="seconds to wait after a server is back, before it gets its leaderships (default: 0)",
     )
     add_cluster_arguments(parser)
-    for flag, text in FORMAT_OPTIONS.items():
-        parser.add_argument(flag, action="store_true", help=text)
+    add_format_arguments(parser)
     parser.set_defaults(refuse_usage=parser.error)
 
 
@@ -128,9 +125,7 @@ def run(arguments: argparse.Namespace) -> int:
     """Roll the cluster, and return the exit status. Raises KeyboardInterrupt after Ctrl-C."""
     if (fault := _usage_fault(arguments)) is not None:
         arguments.refuse_usage(fault)
-    is_terminal = os.isatty(1) and os.isatty(2) and os.environ.get("TERM", "") not in ("", "dumb")
-    is_for_person = is_terminal and not (arguments.json or arguments.raw or wants_raw_lines())
-    report = Report(as_json=arguments.json, is_for_person=is_for_person)
+    report = Report(as_json=arguments.json, is_raw=arguments.raw)
     try:
         with open_roll_file(arguments.file, is_dry_run=arguments.dry_run) as file:
             status = trio.run(_connect_and_roll, arguments, file, report)
@@ -139,9 +134,7 @@ def run(arguments: argparse.Namespace) -> int:
         return exc.exit_status if isinstance(exc, Unreachable | UsageError) else REFUSED
     if status == 128 + signal.SIGINT:
         raise KeyboardInterrupt
-    if report.output.failure is not None:
-        # The status stays 0, because 5 would tell a script to run the finished roll again.
-        complain(f"yakt: the output could not be written: {report.output.failure.strerror}")
+    # Lost output leaves the status at 0, because 5 would tell a script to run the finished roll again.
     return status
 
 
@@ -199,43 +192,23 @@ async def _connect_and_roll(arguments: argparse.Namespace, file: RollFile, repor
             timeout_s=arguments.timeout,
             pause_s=arguments.pause,
         )
-        cause = await _run_until_signal(roll, report, is_dry_run=arguments.dry_run)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(report.keep_bar)
+            cause = await run_until_signal(roll.dry_run if arguments.dry_run else roll.run)
+            nursery.cancel_scope.cancel()
     report.clear()
     if cause is None:
-        report.end()
+        report.totals()
         return DONE
     if roll.restarts is None and not isinstance(cause, StoppedError | ContactLost | signal.Signals):
         raise cause
     report.stopped(f"interrupted by {cause.name}" if isinstance(cause, signal.Signals) else str(cause))
-    report.end()
+    report.totals()
     if not arguments.dry_run:
         _advise(roll, file)
     if isinstance(cause, signal.Signals):
         return 128 + cause
     return UNKNOWN if isinstance(cause, ContactLost) else TROUBLE
-
-
-async def _run_until_signal(roll: Roll, report: Report, *, is_dry_run: bool) -> YaktError | signal.Signals | None:
-    """Returns what has ended the roll early, or None if it has finished."""
-    cause: YaktError | signal.Signals | None = None
-
-    async def work() -> None:
-        nonlocal cause
-        try:
-            await (roll.dry_run() if is_dry_run else roll.run())
-            cause = None  # A signal in the last moment has not kept the roll from finishing.
-        except YaktError as exc:
-            cause = exc
-        nursery.cancel_scope.cancel()
-
-    # SIGHUP is left alone, so that nohup works. Dying of any signal is safe; these two also get advice.
-    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(work)
-            nursery.start_soon(report.keep_bar)
-            cause = signal.Signals(await anext(signals))
-            nursery.cancel_scope.cancel()
-    return cause
 
 
 def _advise(roll: Roll, file: RollFile) -> None:

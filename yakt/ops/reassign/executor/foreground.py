@@ -15,6 +15,7 @@ from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.ops.brokers.admin import Admin, ContactLost, Unreachable
 from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments, open_admin
+from yakt.ops.brokers.terminal import add_format_arguments, run_until_signal
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.plan_file import LockedPlan
 
@@ -22,7 +23,7 @@ Work = Callable[[Admin, LockedPlan, Report], Awaitable[int]]
 
 
 def add_common_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare the file, the cluster and `--json`."""
+    """Declare the file, the cluster and the format."""
     parser.add_argument(
         "file",
         type=Path,
@@ -30,12 +31,12 @@ def add_common_arguments(parser: argparse.ArgumentParser) -> None:
         help="a plan file created by yakt reassign plan or by kafka-reassign-partitions.sh",
     )
     add_cluster_arguments(parser)
-    parser.add_argument("--json", action="store_true", help="print one JSON object per line")
+    add_format_arguments(parser)
 
 
 def run_in_foreground(arguments: argparse.Namespace, work: Work) -> int:
     """Lock the file, connect, and do the work. Returns the exit status, or raises KeyboardInterrupt."""
-    report = Report(as_json=arguments.json)
+    report = Report(as_json=arguments.json, is_raw=arguments.raw)
     with closing(LockedPlan(arguments.file)) as file:
         outcome = trio.run(_connect_and_work, arguments, file, report, work)
     report.clear()
@@ -51,37 +52,18 @@ def run_in_foreground(arguments: argparse.Namespace, work: Work) -> int:
         if file.throttles or isinstance(outcome, ContactLost):
             complain(_advice(arguments, file))
         return outcome.exit_status if isinstance(outcome, Unreachable | ContactLost | UsageError) else REFUSED
-    if report.output.failure is not None:
-        complain(f"yakt: the output could not be written: {report.output.failure.strerror}")
-        return TROUBLE if outcome == DONE else outcome
-    return outcome
+    return TROUBLE if outcome == DONE and report.output.failure is not None else outcome
 
 
 async def _connect_and_work(
     arguments: argparse.Namespace, file: LockedPlan, report: Report, work: Work
 ) -> int | YaktError:
     """The exit status, the error, or the signal that has ended the work."""
-    outcome: int | YaktError = REFUSED
-
-    async def work_to_the_end(admin: Admin) -> None:
-        nonlocal outcome
-        try:
-            outcome = await work(admin, file, report)
-        except YaktError as exc:
-            outcome = exc
-        nursery.cancel_scope.cancel()
-
     try:
         async with open_admin(arguments) as admin:
-            # SIGHUP is left alone, so that nohup works. Dying of any signal is safe; these two also get advice.
-            with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
-                async with trio.open_nursery() as nursery:
-                    nursery.start_soon(work_to_the_end, admin)
-                    outcome = signal.Signals(await anext(signals))
-                    nursery.cancel_scope.cancel()
+            return await run_until_signal(lambda: work(admin, file, report))
     except YaktError as exc:
         return exc
-    return outcome
 
 
 def _advice(arguments: argparse.Namespace, file: LockedPlan) -> str:

@@ -7,6 +7,7 @@ import trio
 
 from yakt.metadata.answers import Pairs, Row
 from yakt.ops.brokers.admin import Admin, Failure, Metadata, PartitionName, PartitionState
+from yakt.ops.brokers.model import undescribed
 from yakt.ops.reassign.executor.refusals import misplaced_replicas, named_replicas, some_partitions
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.executor.rounds import ROUND_S
@@ -70,10 +71,7 @@ def _led_by_demoted(plan: Plan, metadata: Metadata) -> dict[PartitionName, Parti
 
 
 async def _check_drained(admin: Admin, plan: Plan, report: Report) -> bool:
-    """Count the replicas of the drained brokers in all topics, including those that are newer than the plan.
-
-    Metadata silently leaves out the topics that the user may not describe, so the brokers' disks are asked too.
-    """
+    """Count the replicas of the drained brokers in all topics, including hidden ones and newer ones than the plan."""
     if not plan.drain:
         return True
     quorum = await admin.describe_quorum()
@@ -82,9 +80,8 @@ async def _check_drained(admin: Admin, plan: Plan, report: Report) -> bool:
     metadata = await admin.metadata()
     counts = replica_counts(metadata)
     for broker in plan.drain:
-        directories, hidden = stored[broker], 0
-        if not isinstance(directories, Failure):
-            hidden = sum(topic not in metadata.topics for one in directories for topic, _ in one.sizes)
+        directories = stored[broker]
+        hidden = 0 if isinstance(directories, Failure) else len(undescribed(directories, metadata.topics))
         counts[broker] += hidden
         if hidden:
             message = (
