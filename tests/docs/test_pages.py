@@ -4,19 +4,25 @@ import os
 import shutil
 import socket
 from collections.abc import Iterator
+from itertools import takewhile
 from pathlib import Path
 
 import attrs
 import pytest
 
 from tests.docs.typist import Step, Typist, steps_of
-from tests.support.releases import RELEASES, released_pages
+from tests.support.releases import released_pages, releases_since
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-RELEASED_PAGES = released_pages(RELEASES[-1])
+RELEASED_PAGES = {
+    f"{release}:{name}": text
+    for release in reversed(releases_since("53bb25c1"))
+    for name, text in released_pages(release).items()
+}
+"""The pages of the newest release come first."""
 PORTS = [base + node for base in (7100, 7200, 7300, 7400) for node in (1, 2, 3)]
 PROGRAMS = {"nc": "netcat-openbsd", "curl": "curl", "kcat": "kcat", "java": "default-jdk-headless", "mvn": "maven"}
 PATIENCE = {
@@ -66,12 +72,14 @@ def test_page(page: Path, typist: Typist) -> None:
 
 
 @pytest.mark.parametrize("name", RELEASED_PAGES)
-def test_page_of_the_last_release(name: str, typist: Typist) -> None:
-    """Its commands still succeed, though they may print other words. What today's manual has is not typed twice."""
+def test_page_of_an_earlier_release(name: str, typist: Typist) -> None:
+    """Its commands still succeed, though they may print other words. What a later manual has is not typed twice."""
     steps = steps_of(RELEASED_PAGES[name])
-    for page in PAGES:
-        today = iter(step.text for step in steps_of(page.read_text(encoding="utf-8")))
-        if all(step.text in today for step in steps):
+    later_pages = [page.read_text(encoding="utf-8") for page in PAGES]
+    later_pages += [RELEASED_PAGES[other] for other in takewhile(lambda other: other != name, RELEASED_PAGES)]
+    for page in later_pages:
+        typed = iter(step.text for step in steps_of(page))
+        if all(step.text in typed for step in steps):
             return
     steps = [attrs.evolve(step, in_pipe=True) for step in steps]
     type_all([step if step.needs_what_is_shown else attrs.evolve(step, shown=()) for step in steps], typist)

@@ -25,7 +25,7 @@ from tests.ops.reassign.executor.model_cluster import (
     recorded,
     undo,
 )
-from tests.support.releases import check_out, run_release
+from tests.support.releases import check_out, releases_since, run_release
 from yakt.cli import main
 from yakt.lab.dev.own_command import yakt_command
 from yakt.ops.brokers import broker_links
@@ -293,14 +293,17 @@ async def test_kills_of_the_executor_and_of_brokers_and_changes_of_topics_lose_n
 @with_brokers
 @pytest.mark.external
 @pytest.mark.parametrize("task", ["apply", "resume", "cancel"])
-def test_a_plan_file_of_0_4_0_can_be_applied_resumed_and_cancelled(cluster, path, tmp_path, task):
-    topic, old = f"released-{task}", check_out("53bb25c1", tmp_path)
+@pytest.mark.parametrize("release", releases_since("53bb25c1"))
+def test_a_plan_file_of_an_earlier_release_can_be_applied_resumed_and_cancelled(cluster, path, tmp_path, release, task):
+    topic, old = f"{release}-{task}", check_out(release, tmp_path)
     cluster.create_topic(topic, assignment=[[11, 12], [12, 11]])
     before = throttles(cluster)
     goal = "--replication", "3", "--demote", "11", "--topics", topic
+    if release != "53bb25c1":
+        goal += ("--max-disk-use", "99")
     subprocess.run(run_release(old, *words(cluster, "plan", path, *goal)), check=True, capture_output=True)
     written = json.loads(path.read_text())
-    assert "demote" not in written
+    assert ("demote" in written, "max_disk_use" in written) == (release != "53bb25c1",) * 2
     applying = words(cluster, "apply", path, "--throttle", "1MiB", "--per-broker", "1")
     if task != "apply":
         cluster.lag(13)
