@@ -4,86 +4,18 @@ import random
 
 import pytest
 
-from tests.controller.cluster import SETTINGS, Cluster
-from tests.controller.kafka_commands import isr_change, partition
-from tests.node.cluster import parse
+from tests.controller.cluster import SETTINGS
+from tests.controller.disks import ALL, ALLOW_UNCLEAN, Brokers
+from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.controller.registrations import FEATURES
 from yakt.controller.replaced_disks import emptied_replicas
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
-from yakt.metadata.directories import MIGRATING, UNASSIGNED
-from yakt.metadata.features import ELR_VERSION, METADATA_VERSION
+from yakt.metadata.directories import LOST, MIGRATING, UNASSIGNED
 from yakt.metadata.records import NO_LEADER
-from yakt.queries.explain import ExplainContext
-from yakt.queries.explain.advice import format_advice
-from yakt.queries.explain.brokers import explain_broker
-from yakt.queries.explain.partitions import explain_partition
 from yakt.queries.in_words import in_words
 from yakt.queries.what_if import after_loss
-
-ALL = (11, 12, 13)
-ALLOW_UNCLEAN = "CONFIG SET topic/t unclean.leader.election.enable=true"
-
-
-class Brokers:
-    """Three brokers with two disks each. A broker keeps its replica of t:0 on its first disk, and stops cleanly."""
-
-    def __init__(self, has_elr):
-        self.cluster = Cluster()
-        if has_elr:
-            self.cluster.write(r.FeatureLevelRecord(METADATA_VERSION, 25), r.FeatureLevelRecord(ELR_VERSION, 1))
-        self.disks = {one: [self.cluster.new_uuid(), self.cluster.new_uuid()] for one in ALL}
-        self.epochs, self.running = {}, set()
-        self.start(*ALL)
-
-    @property
-    def row(self):
-        return partition(self.cluster)
-
-    def do(self, line):
-        answer = self.cluster.do(parse(line).command)
-        self.report()
-        return answer
-
-    def create(self, replicas, least=1):
-        self.do(f"TOPIC CREATE t assignment=[[{replicas}]] config.min.insync.replicas={least}")
-
-    def report(self):
-        """Each broker reports its directory twice, because another broker's report can change it."""
-        for one in sorted(self.running) * 2 if self.cluster.image.topics.get("t") else ():
-            self.cluster.do(c.AssignDirectories(one, self.epochs[one], ((self.disks[one][0], *self.row.key),)))
-
-    def start(self, *broker_ids):
-        for one in broker_ids:
-            registration = c.RegisterKafkaBroker(
-                one, SETTINGS.cluster_id, self.cluster.new_uuid(), (), FEATURES, None, tuple(self.disks[one]),
-                previous_epoch=self.epochs.get(one, -1),
-            )  # fmt: skip
-            self.epochs[one] = self.cluster.do(registration)["epoch"]
-            self.running.add(one)
-            self.do(f"BROKER HEARTBEAT {one}")
-
-    def stop(self, *broker_ids):
-        for one in broker_ids:
-            self.running.discard(one)
-            self.do(f"BROKER FENCE {one}")
-
-    def replace(self, broker_id):
-        self.stop(broker_id)
-        self.disks[broker_id][0] = self.cluster.new_uuid()
-        self.start(broker_id)
-
-    def catch_up(self, broker_id):
-        row = self.row
-        self.cluster.do(c.AlterPartitions(row.leader, self.epochs[row.leader], (isr_change(row, *row.isr, broker_id),)))
-        self.report()
-
-    def explain(self, broker_id=None):
-        image = self.cluster.reload()
-        context = ExplainContext(settings=SETTINGS, sessions=None, now=0, leader="", describe_offset=str)
-        advice = explain_broker(image, context, broker_id) if broker_id else explain_partition(image, context, "t", 0)
-        return "\n".join(format_advice(advice, at=None, takes_writes=True))
 
 
 @pytest.fixture(params=[False, True], ids=["without ELR", "with ELR"])
@@ -102,12 +34,12 @@ def test_the_last_in_sync_replica_does_not_lead_without_its_disk(brokers, how):
         brokers.cluster.write(r.PartitionChangeRecord(0, brokers.row.topic_id, directories=(how, how)))
     brokers.disks[11][:1] = [] if how == "disk removed" else [brokers.cluster.new_uuid()]
     brokers.start(11)
-    assert "on broker 11 has lost its disk" in in_words(brokers.cluster.told[-1])
+    assert "on broker 11 has a new directory id" in in_words(brokers.cluster.told[-1])
     assert "Broker 12 may still have records" in brokers.explain()
     assert "Type: PARTITION LEADER" not in brokers.explain()
-    assert "Its disk was replaced" in brokers.explain(11)
+    assert "have a new directory id" in brokers.explain(11)
     for election in ("to=11", "unclean=true"):
-        with pytest.raises(RefusedError, match="replaced"):
+        with pytest.raises(RefusedError, match="new directory id"):
             brokers.do(f"PARTITION LEADER t:0 {election}")
     brokers.cluster.lead()
     brokers.stop(11)
@@ -125,7 +57,9 @@ def test_an_eligible_survivor_leads_by_itself():
     brokers.stop(12)
     brokers.replace(11)
     brokers.start(12)
-    assert (brokers.row.leader, brokers.row.elr) == (12, ())
+    assert brokers.row.leader == 12
+    brokers.stop(12)
+    assert brokers.row.leader == NO_LEADER
 
 
 def test_an_unclean_election_passes_over_a_replica_that_is_still_being_copied(brokers):
@@ -149,17 +83,103 @@ def test_a_cancelled_reassignment_falls_back_to_a_replica_that_kept_its_disk(bro
     assert brokers.row.leader == 12
 
 
-@pytest.mark.parametrize("election", ["to=11 unclean=true", "unclean=true", None])
-def test_there_is_a_way_out_if_all_disks_were_replaced(brokers, election):
-    brokers.create("11,12")
-    if election is None:
+@pytest.mark.parametrize("order", [(11, 12), (12, 11)])
+@pytest.mark.parametrize("least", [1, 2])
+@pytest.mark.parametrize("is_unclean_allowed", [False, True])
+def test_the_last_leader_returns_once_all_replicas_have_new_directory_ids(brokers, order, least, is_unclean_allowed):
+    brokers.create("11,12", least)
+    if is_unclean_allowed:
         brokers.do(ALLOW_UNCLEAN)
+    brokers.stop(11, 12)
+    brokers.replace(order[0])
+    assert brokers.row.leader == NO_LEADER
+    brokers.cluster.lead()
+    brokers.replace(order[1])
+    assert (brokers.row.leader, brokers.row.directory_on(12)) == (12, brokers.disks[12][0])
+    assert emptied_replicas(brokers.row) == [11]
+
+
+def test_replicas_that_all_have_new_directory_ids_wait_for_the_one_that_was_last_in_sync(brokers):
+    brokers.create("11,12")
+    brokers.stop(11)
+    brokers.replace(12)
+    brokers.stop(12)
+    brokers.replace(11)
+    assert brokers.row.leader == NO_LEADER
+    brokers.start(12)
+    assert brokers.row.leader == 12
+
+
+@pytest.mark.parametrize(("election", "leader"), [("to=12 unclean=true", 12), ("unclean=true", 11)])
+def test_there_is_a_way_out_if_an_earlier_release_forgot_the_last_in_sync_replica(brokers, election, leader):
+    brokers.create("11,12")
+    brokers.cluster.write(r.PartitionChangeRecord(0, brokers.row.topic_id, (), NO_LEADER, directories=(LOST, LOST)))
+    brokers.cluster.wait(1)
+    brokers.report()
+    assert brokers.row.leader == NO_LEADER
+    assert "may be empty" in brokers.do(f"PARTITION LEADER t:0 {election}")["warning"]
+    assert (brokers.row.leader, brokers.row.directory_on(leader)) == (leader, brokers.disks[leader][0])
+
+
+def test_a_reassignment_deletes_no_replica_while_the_last_in_sync_one_may_be_empty(brokers):
+    brokers.create("11,12")
+    brokers.stop(11)
+    brokers.replace(12)
+    assert not brokers.do("PARTITION REASSIGN t:0 replicas=[12]")["done"]
+    brokers.start(11)
+    assert (brokers.row.leader, brokers.row.replicas) == (NO_LEADER, (12, 11))
+
+
+def test_a_cancellation_deletes_no_partial_copy_while_the_original_may_be_empty(brokers):
+    brokers.create("11")
+    brokers.do("PARTITION REASSIGN t:0 replicas=[13]")
+    brokers.replace(11)
+    with pytest.raises(RefusedError, match="without losing records"):
+        brokers.do("PARTITION CANCEL t:0")
+
+
+def test_a_forced_cancellation_among_new_directory_ids_elects_the_last_in_sync_replica(brokers):
+    brokers.create("11,12")
+    brokers.do(ALLOW_UNCLEAN)
+    brokers.stop(13, 11, 12)
+    brokers.do("PARTITION REASSIGN t:0 replicas=[11,13]")
     brokers.replace(11)
     brokers.replace(12)
-    if election is not None:
-        assert "Type: PARTITION LEADER t:0 to=11 unclean=true" in brokers.explain()
-        assert "may be empty" in brokers.do(f"PARTITION LEADER t:0 {election}")["warning"]
-    assert (brokers.row.leader, brokers.row.directory_on(11)) == (11, brokers.disks[11][0])
+    brokers.do("PARTITION CANCEL t:0")
+    assert brokers.row.leader == 12
+
+
+def test_a_leader_that_reports_its_own_directory_as_lost_is_not_elected_again(brokers):
+    brokers.create("11")
+    brokers.cluster.do(c.AssignDirectories(11, brokers.epochs[11], ((LOST, *brokers.row.key),)))
+    assert brokers.row.leader == NO_LEADER
+
+
+def test_partitions_beyond_the_first_piece_are_protected_elected_and_unmarked():
+    brokers = Brokers(has_elr=False)
+    cluster = brokers.cluster
+    topic_id = cluster.topic("many", *[(11, 12)] * (PIECE_PARTITIONS + 1))
+    keys = [(topic_id, number) for number in range(PIECE_PARTITIONS + 1)]
+
+    def states():
+        cluster.wait(0.1)
+        return {(row.leader, LOST in row.directories) for row in map(cluster.image.partitions.get, keys)}
+
+    def report(one):
+        cluster.do(c.AssignDirectories(one, brokers.epochs[one], tuple((brokers.disks[one][0], *key) for key in keys)))
+
+    brokers.stop(11)
+    brokers.replace(12)
+    assert states() == {(NO_LEADER, False)}
+    report(12)
+    assert states() == {(NO_LEADER, True)}
+    brokers.stop(12)
+    brokers.replace(11)
+    report(11)
+    brokers.start(12)
+    assert states() == {(12, True)}
+    cluster.write(*(r.PartitionChangeRecord(number, topic_id, isr=(12, 11)) for _, number in keys))
+    assert states() == {(12, False)}
 
 
 def test_kafka_brokers_take_over_from_brokers_that_never_had_a_disk(brokers):

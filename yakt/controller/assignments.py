@@ -3,7 +3,7 @@
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.controller.leader_election import ElectionType, PartitionTarget
 from yakt.controller.partition_change import build, default_directory, election_type
-from yakt.controller.replaced_disks import emptied_replicas
+from yakt.controller.replaced_disks import emptied_replicas, last_in_sync
 from yakt.controller.topics import active_members, check_assignment, check_new_assignment, replication_of
 from yakt.errors import RefusedError
 from yakt.image.effective_configs import is_unclean_election_allowed
@@ -123,7 +123,8 @@ def cancel(state: State, command: CancelReassignment, context: DecisionContext) 
             details={"topic": row.topic, "partition": row.partition},
         )
     replicas = tuple(one for one in row.replicas if one not in row.adding)
-    isr = tuple(one for one in row.isr if one not in row.adding)
+    emptied = emptied_replicas(row)
+    isr = tuple(one for one in row.isr if one in replicas and one not in emptied)
     if not isr:
         if not is_unclean_election_allowed(state, context.settings, row.topic):
             raise errors.invalid_assignment(
@@ -131,8 +132,9 @@ def cancel(state: State, command: CancelReassignment, context: DecisionContext) 
                 f"{_list(replicas)} is in sync",
                 topic=row.topic,
             )
-        emptied = emptied_replicas(row)
-        isr = (next((one for one in replicas if one not in emptied), replicas[0]),)
+        kept = [one for one in replicas if one not in emptied]
+        latest = [one for one in last_in_sync(row) if one in replicas]
+        isr = (*kept, *latest, *replicas)[:1]
     target = PartitionTarget(isr=isr, replicas=replicas, removing=(), adding=())
     return _change(state, row, target, election_type(state, context.settings, row.topic))
 

@@ -1,11 +1,24 @@
-"""Chooses the leader of a partition. `partition_change` prepares the choice, and turns it into a record."""
+"""Chooses the leader of a partition. `partition_change` prepares the choice, and turns it into a record.
+
+A replica is *available* if its broker is active and its log directory is online. The *candidates* are the replicas that
+have all committed records: the ISR or, if that is empty, the eligible leader replicas (KIP-966). The first of these
+rules that finds an available replica decides:
+
+1. The replica that the operator names, if it is a candidate or the election may be unclean.
+2. A candidate: the preferred replica if the election asks for it, then the present leader, then the first.
+3. The last leader, if no candidate is left. It may have lost records in a crash, but it lacks the fewest.
+4. Any replica, if the election may be unclean.
+
+Rules 2 to 4 are Kafka's. A replica with the mark LOST may be empty, so these rules pass over it. `replaced_disks`
+explains the mark, and `_elect_marked` has the two exceptions.
+"""
 
 from collections.abc import Container, Sequence
 from enum import Enum
 
 import msgspec
 
-from yakt.controller.replaced_disks import emptied_replicas
+from yakt.controller.replaced_disks import emptied_replicas, marked_replicas
 from yakt.ids import Uuid
 from yakt.image.state import State
 from yakt.metadata.directories import LOST, UNASSIGNED
@@ -42,8 +55,6 @@ class PartitionTarget(msgspec.Struct, frozen=True, gc=False):
     """New directories by broker."""
     recovery: int | None = None
     leader: int | None = None
-    emptied: int | None = None
-    """A broker whose replica has lost its disk (see `replaced_disks`). `isr` and `directories` must agree with that."""
     is_requested: bool = False
     """Whether somebody has asked for the election, as opposed to the controller holding it by itself."""
 
@@ -102,11 +113,13 @@ class LeaderElection:
         self, row: PartitionRow, draft: Draft, target: PartitionTarget, election: ElectionType
     ) -> tuple[int, bool]:
         """The new leader, or -1, and whether the election is unclean: whether the leader may lack records."""
-        if LOST in row.directories + draft.directories and election is ElectionType.UNCLEAN:
-            emptied = self._elect_emptied(row, draft, target)
-            if emptied != NO_LEADER:
-                return emptied, True
         candidates = draft.isr or draft.elr
+        if LOST in draft.directories:
+            marked = marked_replicas(draft.replicas, draft.directories)
+            leader = self._elect_marked(row, draft, marked, target, election)
+            if leader != NO_LEADER:
+                return leader, True
+            candidates = tuple(one for one in candidates if one not in marked)
         if target.leader is None and election is not _PREFERRED and self._leader_stays(row, draft, candidates):
             return row.leader, False
         available = self._available_replicas(draft)
@@ -140,20 +153,27 @@ class LeaderElection:
                 available.append(replica[0])
         return available
 
-    def _elect_emptied(self, row: PartitionRow, draft: Draft, target: PartitionTarget) -> int:
-        """The emptied replica that an unclean election chooses, or -1.
+    def _elect_marked(
+        self, row: PartitionRow, draft: Draft, marked: list[int], target: PartitionTarget, election: ElectionType
+    ) -> int:
+        """The replica that leads in spite of its mark, or -1.
 
-        Such a replica is chosen only if the operator names it, or if no replica has kept its disk. The replica that is
-        being emptied right now comes last, because the others may have copied some records from it.
+        The operator can name such a replica in an unclean election. And once all replicas are marked, the marks no
+        longer tell them apart: all may be intact, or all empty. The replica that was last in sync is then the best.
         """
-        emptied = emptied_replicas(row) + ([] if target.emptied is None else [target.emptied])
+        may_be_unclean = election is ElectionType.UNCLEAN
+        available = [one for one in marked if one != row.leader and self._is_available(one, UNASSIGNED)]
         if target.leader is not None:
-            emptied = [one for one in emptied if one == target.leader]
-        elif not set(draft.replicas) <= set(emptied):
+            return target.leader if may_be_unclean and target.leader in available else NO_LEADER
+        if len(marked) < len(draft.replicas):
             return NO_LEADER
-        return next(
-            (one for one in emptied if one in draft.replicas and self._is_available(one, UNASSIGNED)), NO_LEADER
-        )
+        # The draft's ISR lacks the replica that is being marked, even if that one was the last member.
+        last_in_sync = draft.isr or draft.elr or row.isr or (draft.last_leader,)
+        ranking = sorted(last_in_sync, key=lambda one: one != draft.last_leader)
+        if may_be_unclean:
+            ranking.append(draft.last_leader)
+            ranking += sorted(available, key=lambda one: one in row.adding)
+        return next((one for one in ranking if one in available), NO_LEADER)
 
     def _is_available(self, broker_id: int, directory: Uuid) -> bool:
         if broker_id == self._not_active or broker_id in self._fenced_before:

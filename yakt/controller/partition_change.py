@@ -10,6 +10,7 @@ import msgspec
 from yakt.controller import eligible_leaders
 from yakt.controller.leader_election import ANY_LEADER, Draft, ElectionType, LeaderElection, PartitionTarget
 from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.ids import Uuid
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.state import State
@@ -86,11 +87,9 @@ class PartitionChangeBuilder:
         draft = self._apply_target(row, target)
         if self._has_elr or not row.isr:
             self._find_eligible_leaders(row, draft)
-        if target.emptied is not None:
-            _forget(draft, target.emptied)
         leader, is_unclean = self._election.elect(row, draft, target, election)
         if leader == NO_LEADER:
-            self._go_offline(row, draft, target)
+            self._go_offline(row, draft)
         else:
             self._install_leader(draft, leader, is_unclean)
         return _record_of(row, draft, target)
@@ -136,11 +135,10 @@ class PartitionChangeBuilder:
             # If the leader may acknowledge writes alone, the other eligible replicas are about to miss some.
             draft.elr = without(draft.elr, leader) if self._min_isr > 1 else ()
 
-    def _go_offline(self, row: PartitionRow, draft: Draft, target: PartitionTarget) -> None:
+    def _go_offline(self, row: PartitionRow, draft: Draft) -> None:
         """Remember which replica was last in sync, so that it can lead again."""
         if not self._has_elr:
-            if target.emptied is None:
-                draft.isr = draft.isr or row.isr
+            draft.isr = draft.isr or row.isr
         elif not draft.last_known_elr and row.leader != NO_LEADER:
             draft.last_known_elr = (row.leader,)
 
@@ -150,11 +148,6 @@ class PartitionChangeBuilder:
             default_directory(self._state.brokers.get(member)) if directory == LOST and member in in_sync else directory
             for member, directory in zip(draft.replicas, draft.directories, strict=True)
         )
-
-
-def _forget(draft: Draft, emptied: int) -> None:
-    draft.elr = without(draft.elr, emptied)
-    draft.last_known_elr = without(draft.last_known_elr, emptied)
 
 
 def _record_of(row: PartitionRow, draft: Draft, target: PartitionTarget) -> PartitionChangeRecord | None:
@@ -202,6 +195,8 @@ def _complete_reassignment(row: PartitionRow, target: PartitionTarget, completio
     isr = row.isr if target.isr is None else target.isr
     staying = tuple(broker_id for broker_id in replicas if broker_id not in removing)
     isr_staying = tuple(broker_id for broker_id in isr if broker_id not in removing)
+    if row.leader == NO_LEADER and not set(isr_staying).isdisjoint(emptied_replicas(row)):
+        return target  # The last member of the ISR may be empty, so the replicas to remove may have the only records.
     needs_all = completion is Completion.ALL or (completion is Completion.ADDED_OR_ALL and len(adding) < len(removing))
     needed = staying if needs_all else adding
     if not isr_staying or not set(needed) <= set(isr_staying):

@@ -217,7 +217,7 @@ def elect(state: State, command: ElectLeader, context: DecisionContext) -> Decis
     pairs: Pairs = {"leader": record.leader}
     if record.leader in emptied_replicas(row):
         pairs["warning"] = (
-            f"The disk of broker {record.leader} was replaced, so its replica may be empty. In that case the other "
+            f"Broker {record.leader} has a new directory id, so its replica may be empty. In that case the other "
             f"replicas delete all their records of {row.name}."
         )
     elif record.leader in row.adding and record.leader not in row.isr + row.elr:
@@ -238,8 +238,8 @@ def _no_candidate(state: State, row: PartitionRow, command: ElectLeader) -> Refu
             code, kafka, why = "ELIGIBLE_LEADERS_NOT_AVAILABLE", 83, f"no replica of {row.name} is available to lead"
             if 0 < len(emptied) < len(row.replicas):
                 why += (
-                    f": the disks of the replicas {_list(emptied)} were replaced, so start a broker that has kept its "
-                    f"disk, or accept the loss of all records with PARTITION LEADER {row.name} to=ID unclean=true"
+                    f": the replicas {_list(emptied)} have a new directory id and may be empty, so start the other "
+                    f"brokers, or see what the replicas have with yakt explain {row.name} --bootstrap-server BROKER"
                 )
         else:
             code, kafka, why = "PREFERRED_LEADER_NOT_AVAILABLE", 80, "The preferred leader was not available."
@@ -252,8 +252,8 @@ def _no_candidate(state: State, row: PartitionRow, command: ElectLeader) -> Refu
         why = f"broker {command.to} cannot lead: it is {'not registered' if broker is None else broker.status}"
     elif command.to in emptied:
         why = (
-            f"broker {command.to} is out of sync, and its disk was replaced: if it led, all records could be lost; "
-            "unclean=true accepts that loss"
+            f"broker {command.to} has a new directory id: if its disk was replaced and it led, all records would be "
+            "lost; unclean=true accepts that risk"
         )
     elif command.to in row.isr or command.unclean:
         why = f"broker {command.to} cannot lead: the log directory that holds {row.name} is offline"
@@ -271,7 +271,7 @@ def _no_candidate(state: State, row: PartitionRow, command: ElectLeader) -> Refu
 def assign_directories(state: State, command: AssignDirectories, context: DecisionContext) -> Decision:
     """AssignReplicasToDirs: note where a broker holds its replicas. In an offline directory they are out of sync.
 
-    A replica that comes from a directory which the broker no longer has is emptied; see `replaced_disks`.
+    A replica that comes from a directory which the broker no longer has is marked; see `replaced_disks`.
     """
     broker = _find_sender(state, command.broker, command.epoch)
     records: list[Record] = []
@@ -294,7 +294,7 @@ def assign_directories(state: State, command: AssignDirectories, context: Decisi
             seen.add(row.key)
             others = without(row.isr, broker.id)
             if is_emptied_by(row, broker, directory, context.settings.cluster_id):
-                target = PartitionTarget(isr=others, directories={broker.id: LOST}, emptied=broker.id)
+                target = PartitionTarget(isr=others, directories={broker.id: LOST})
             else:
                 isr = row.isr if broker.is_online(directory) else others
                 target = PartitionTarget(isr=isr, directories={broker.id: directory})

@@ -1,15 +1,20 @@
-"""Keeps a replica whose disk was replaced from becoming the leader before it has copied the partition again.
+"""Keeps a replica whose disk may have been replaced from becoming the leader before it has caught up.
 
 A broker that starts with a new disk creates empty logs for the replicas that the old disk had. If such a replica became
 the leader, its followers would truncate their logs to match it, and the partition would lose all its records. Kafka's
 controller lets that happen if the replica was the last one in the ISR.
 
-The controller recognizes the case by the directory ids (KIP-858). A new disk has a new id, so the replica is at first
+The controller notices the case by the directory ids (KIP-858). A new disk has a new id, so the replica is at first
 in a directory that its broker has not registered, where it cannot lead. Then the broker reports another directory with
-AssignReplicasToDirs. Instead of that directory, the controller records the reserved id LOST, and removes the replica
-from the ISR, the ELR and the last known ELR. Such a replica is called *emptied*. The mark is in one of Kafka's own
-fields, so it survives snapshots, restores and changes of the controller, and no controller elects a replica that has
-it. The broker copies the leader's log regardless.
+AssignReplicasToDirs. Instead of that directory, the controller records the reserved id LOST. Such a replica is called
+*marked*, and counts as emptied. The mark is in one of Kafka's own fields, so it survives snapshots, restores and
+changes of the controller. The broker copies the leader's log regardless.
+
+A new id does not prove that the replica is empty. Somebody may have recreated meta.properties beside intact logs, or
+moved the logs off a retired disk. Nor does a clean shutdown prove the opposite, because `rm -rf *` leaves the file
+.kafka_cleanshutdown. So the mark only bars the election, and nothing is forgotten: a replica that was last in sync
+stays in the ISR, the ELR or the last known ELR. It is elected as soon as all replicas are marked, because no replica
+is then left that the bar could protect. That is also how a cluster with ephemeral disks recovers.
 
 The mark is removed when the replica joins the ISR or is elected. The replica then gets the directory that a new replica
 would get. A broker compares each changed directory with the actual one, and reports the actual one if they differ.
@@ -27,12 +32,17 @@ from yakt.metadata.records import NO_LEADER, PartitionChangeRecord
 from yakt.metadata.rows import BrokerRow, PartitionRow
 
 
+def marked_replicas(replicas: tuple[int, ...], directories: tuple[Uuid, ...]) -> list[int]:
+    """The replicas with the mark LOST, in their order."""
+    return [one for one, directory in zip(replicas, directories, strict=True) if directory == LOST]
+
+
 def emptied_replicas(row: PartitionRow) -> list[int]:
-    """The replicas that have lost their disks, and have not been in sync since."""
+    """The replicas that may be empty: they have a new directory id, and have not caught up with a leader since."""
     if len(row.replicas) == 1 or LOST not in row.directories:
         return []
-    trusted = _trusted(row)
-    return [one for one in row.replicas if row.directory_on(one) == LOST and one not in trusted]
+    caught_up = () if row.leader == NO_LEADER else row.isr
+    return [one for one in marked_replicas(row.replicas, row.directories) if one not in caught_up]
 
 
 def is_emptied_by(row: PartitionRow, broker: BrokerRow, directory: Uuid, cluster_id: str) -> bool:
@@ -73,13 +83,15 @@ def assign_to_missing_directory(
                 continue
             # Without a new disk, the directory may merely have failed. The broker then creates no log that is assigned
             # to it, so a replica that was added while the broker was down has to stay unassigned.
-            if row.directory_on(before.id) in (UNASSIGNED, MIGRATING) and (has_new_disk or before.id in _trusted(row)):
+            if row.directory_on(before.id) in (UNASSIGNED, MIGRATING) and (
+                has_new_disk or before.id in last_in_sync(row)
+            ):
                 assigned = tuple(missing if one == before.id else row.directory_on(one) for one in row.replicas)
                 changes.append(PartitionChangeRecord(row.partition, row.topic_id, directories=assigned))
         if changes:
             yield changes
 
 
-def _trusted(row: PartitionRow) -> tuple[int, ...]:
-    """The replicas that can become the leader even if unclean elections are disabled."""
+def last_in_sync(row: PartitionRow) -> tuple[int, ...]:
+    """The replicas that can become the leader even if unclean elections are disabled, unless they are marked."""
     return row.isr + row.elr + row.last_known_elr

@@ -119,13 +119,15 @@ def _partition(change: Change) -> str:
             said.append(f"{name} has no leader{why}")
         else:
             was = ""
-            if row.leader in old.elr:
+            if row.leader in emptied_replicas(old):
+                was = ", which has a new directory id"
+            elif row.leader in old.elr:
                 was = ", an eligible leader replica"
             elif row.leader not in old.isr and not _has_caught_up(old, row):
                 was = ", which was out of sync"
             said.append(f"{name} is now led by broker {row.leader}{was}{why}")
     elif emptied := [one for one in emptied_replicas(row) if one not in emptied_replicas(old)]:
-        said.append(f"the replica of {name} on {brokers(emptied)} has lost its disk, and must be copied again")
+        said.append(f"the replica of {name} on {brokers(emptied)} has a new directory id, and may be empty")
     elif old.isr != row.isr:
         said += _isr(change, old, row)
     if (row.adding, row.removing) != (old.adding, old.removing):

@@ -1,11 +1,15 @@
 """Real brokers lose their disks, and an operator does what the manual and EXPLAIN say."""
 
+import os
+import re
 import shutil
+from contextlib import closing
 
+import confluent_kafka
 import pytest
 
-from tests.kafka.lab.cluster import running_cluster
-from tests.kafka.lab.records import Records
+from tests.kafka.lab.cluster import WAIT_S, running_cluster
+from tests.kafka.lab.records import RECORDS, Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.real.advice import type_the_only_write, wait_for_isr
 from tests.lab.broker.wire import eventually
@@ -66,7 +70,7 @@ def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, t
 
         cluster.start(11)
         for topic in ("waits", "unclean", "abandoned"):
-            wait_until_said(cluster, topic, "The disk of broker 11 was replaced")
+            wait_until_said(cluster, topic, "new directory id")
             assert leader_of(cluster, topic) in (None, -1)
         assert "may be empty" in cluster.ask("PARTITION LEADER abandoned:0 to=11 unclean=true").pairs["warning"]
 
@@ -106,12 +110,70 @@ def test_offline_partitions_return_after_a_new_minimum_a_copied_disk_and_the_los
             cluster.terminate(broker_id)
             replace_disks(cluster, broker_id)
         cluster.start(11, 12)
-        for topic in ("single", "both"):
-            wait_until_said(cluster, topic, "The disks of all replicas were replaced")
-        type_the_only_write(cluster, "single:0")
-        cluster.tool("leader-election", "--election-type", "unclean", "--all-topic-partitions")
         records.acknowledged.clear()
         for topic in ("single", "both"):
             wait_for_isr(cluster, topic, 11, 12)
             records.produce(topic)
             assert records.read(topic) == records.acknowledged[topic]
+
+
+def recreate_meta_properties(cluster, broker_id):
+    for directory in cluster.broker(broker_id).data:
+        file = directory / "meta.properties"
+        file.write_text(re.sub("directory.id=.*", f"directory.id=A{format_uuid(os.urandom(16))[1:]}", file.read_text()))
+
+
+def read_as_new_group(cluster, topic, group):
+    settings = {"bootstrap.servers": cluster.bootstrap, "auto.offset.reset": "earliest", "log_level": 0}
+    with closing(confluent_kafka.Consumer({**settings, "group.id": group})) as consumer:
+        consumer.subscribe([topic])
+        return [message.value() for message in consumer.consume(RECORDS, WAIT_S)]
+
+
+@pytest.mark.parametrize(
+    ("release", "has_elr"),
+    [
+        (NEWEST, False),
+        pytest.param(NEWEST, True, marks=BEFORE_RELEASE),
+        pytest.param(OLDEST, False, marks=BEFORE_RELEASE),
+    ],
+)
+def test_new_directory_ids_on_intact_disks_and_on_ephemeral_ones(kafka_tools, tmp_path, release, has_elr):
+    with running_cluster([release] * 2, tmp_path, kafka_tools) as cluster:
+        if has_elr:
+            cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
+        topics = ("both", "named", "unclean")
+        for topic in topics:
+            cluster.ask(f"TOPIC CREATE {topic} assignment=[[11,12]] config.min.insync.replicas=1")
+        cluster.ask("CONFIG SET topic/unclean unclean.leader.election.enable=true")
+        records = Records(cluster)
+        records.produce(*topics)
+        assert read_as_new_group(cluster, "both", "first") == records.acknowledged["both"]
+        cluster.terminate(11)
+        records.produce(*topics)
+        cluster.terminate(12)
+
+        recreate_meta_properties(cluster, 12)
+        cluster.start(11, 12)
+        for topic in ("both", "named"):
+            wait_until_said(cluster, topic, "new directory id")
+            assert leader_of(cluster, topic) in (None, -1)
+        assert records.read("unclean") == records.acknowledged["unclean"][:RECORDS]
+        cluster.ask("PARTITION LEADER named:0 to=12 unclean=true")
+
+        cluster.terminate(11)
+        recreate_meta_properties(cluster, 11)
+        cluster.start(11)
+        for topic in ("both", "named"):
+            wait_for_isr(cluster, topic, 11, 12)
+            assert records.read(topic) == records.acknowledged[topic]
+
+        for broker_id in (11, 12):
+            cluster.kill(broker_id)
+            cluster.ask(f"BROKER FENCE {broker_id}")
+            replace_disks(cluster, broker_id)
+        cluster.start(11, 12)
+        cluster.ask("TOPIC CREATE new assignment=[[11,12]]")
+        records.produce("new")
+        assert read_as_new_group(cluster, "new", "second") == records.acknowledged["new"]
+        cluster.wait("PARTITION LIST leaderless=true", lambda rows: not rows)

@@ -186,8 +186,10 @@ def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> 
         return
     short = (row for rows in counts.under_replicated.values() for row in rows.values())
     behind = [row for row in short if broker_id in row.replicas and broker_id not in row.isr]
-    offline = (row for rows in counts.leaderless.values() for row in rows.values())
-    waiting = [row for row in offline if broker_id in (row.isr or row.elr or row.last_known_elr)]
+    offline = [row for rows in counts.leaderless.values() for row in rows.values()]
+    stuck = [row for row in offline if broker_id in emptied_replicas(row)]
+    awaited = (row for row in offline if broker_id in (row.isr or row.elr or row.last_known_elr))
+    waiting = [row for row in awaited if broker_id not in emptied_replicas(row)]
     leads, in_sync = counts.led[broker_id], held - len(behind)
     yield Finding(
         f"It holds {held} replica{'s'[: held != 1]}, of which {leads} lead{'s'[: leads == 1]} and "
@@ -207,9 +209,10 @@ def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> 
             )
         else:
             yield Finding("Repair or replace the disk, and restart the broker.")
-    if stuck := [row for row in behind if row.leader == NO_LEADER and broker_id in emptied_replicas(row)]:
+    if stuck:
         yield Finding(
-            f"Its disk was replaced, and these partitions have no leader to copy from: {_names(context, stuck)}."
+            "Its replicas of these offline partitions have a new directory id, and may be empty: "
+            f"{_names(context, stuck)}."
         )
     if worst := _first_names(context, waiting) or _first_names(context, stuck) or _first_names(context, behind):
         yield Lookup(f"EXPLAIN {worst[0]}")

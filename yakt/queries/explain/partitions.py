@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from yakt.controller.replaced_disks import emptied_replicas
+from yakt.controller.replaced_disks import emptied_replicas, last_in_sync
 from yakt.controller.topics import is_refused_as_cordoned
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.image import MetadataImage
@@ -109,10 +109,11 @@ def _replica(state: MetadataImage, row: PartitionRow, member: int) -> Finding:
     if found == [DIRECTORY_OFFLINE]:
         condition = f"alive, but {condition}"
     sync = "in sync" if member in row.isr else "out of sync"
-    if member in row.elr:
+    if member in emptied_replicas(row):
+        sync = "was in sync last" if member in last_in_sync(row) else sync
+        sync += ", has a new directory id"
+    elif member in row.elr:
         sync += ", can lead without data loss" + (" unless it has crashed" if found else "")
-    elif member in emptied_replicas(row):
-        sync += ", its disk was replaced"
     return Finding(f"Broker {member}{shown}: {condition}, {sync}.")
 
 
