@@ -130,7 +130,7 @@ async def test_a_live_broker_without_our_listener_is_a_doubt(cluster):
     assert "broker 14 is in sync, but is not listed" in (await describe(cluster, alter)).doubts[0].text
 
 
-@pytest.mark.parametrize(("code", "words"), [(0, "disk was replaced"), (56, "log directory is offline")])
+@pytest.mark.parametrize(("code", "words"), [(0, "new directory id"), (56, "log directory is offline")])
 async def test_a_failed_disk_is_told_from_a_replaced_one(cluster, code, words):
     def alter(_, api, response):
         if api is apis.DESCRIBE_LOG_DIRS:

@@ -33,7 +33,7 @@ Eligible: TypeAlias = dict[tuple[str, int], tuple[tuple[int, ...], tuple[int, ..
 BATCH_RECORDS = 1000
 OFFLINE_DIRECTORY = Uuid(b"offline log dir.")
 """The id for a failed log directory. No broker registers it, which is how the log represents that failure. The
-reserved id LOST is for a replica whose disk was replaced, and which counts as offline until it has caught up.
+reserved id LOST is for a replica with a new directory id, which counts as offline until it has caught up.
 """
 
 
@@ -172,7 +172,8 @@ def _partitions(description: Description, topic: MetadataResponseTopic, live: se
             moving = None  # The reassignment has started since the Metadata response.
         directories: tuple[Uuid, ...] = ()
         if failed := live.intersection(one.offline_replicas):
-            emptied = description.refilling.difference(one.isr_nodes)
+            caught_up = () if one.leader_id == r.NO_LEADER else one.isr_nodes
+            emptied = description.refilling.difference(caught_up)
             offline = {member: LOST if member in emptied else OFFLINE_DIRECTORY for member in failed}
             directories = tuple(offline.get(member, MIGRATING) for member in replicas)
         elr, last_known_elr = description.eligible.get(key, (None, None))

@@ -17,13 +17,17 @@ from yakt.client.servers import parse_addresses
 from yakt.errors import RefusedError
 from yakt.line.grammar import parse
 from yakt.metadata.answers import Result
+from yakt.metadata.entities import TopicPartition
 from yakt.metadata.printable import printable
+from yakt.metadata.queries import Explain
 from yakt.ops.brokers.broker_links import ContactLost, Unreachable
 from yakt.ops.brokers.cluster_arguments import open_links
 from yakt.ops.brokers.description import DescribedCluster, Description
 from yakt.ops.brokers.liveness import Prober
 from yakt.ops.brokers.reader import describe_cluster
-from yakt.ops.brokers.reads import Reads, read_of
+from yakt.ops.brokers.reads import Read, Reads, read_of
+from yakt.ops.brokers.replica_logs import ask_replicas
+from yakt.queries.replica_logs import NOT_ASKED, ReplicaLogs
 
 _OPTIONS = {"--bootstrap-server": "the address of a broker, HOST:PORT", "--command-config": "a client properties file"}
 
@@ -48,9 +52,9 @@ def run(words: Sequence[str]) -> int:
         try:
             read, min_offset = read_of(None if parsed is None else parsed.request)
             if reads is None:
-                description = trio.run(_describe, arguments)
+                description, replica_logs = trio.run(_describe, arguments, read)
                 warnings.extend(doubt.text for doubt in description.doubts)
-                reads = Reads(DescribedCluster(description), time.time_ns() // 1_000_000)
+                reads = Reads(DescribedCluster(description), time.time_ns() // 1_000_000, replica_logs)
             found = reads.answer(read, min_offset)
         except RefusedError as refusal:
             return refusal
@@ -80,6 +84,9 @@ def _cluster_arguments(command: TypedCommand) -> argparse.Namespace:
     return argparse.Namespace(bootstrap_server=parse_addresses(options["--bootstrap-server"]), command_config=path)
 
 
-async def _describe(arguments: argparse.Namespace) -> Description:
+async def _describe(arguments: argparse.Namespace, read: Read) -> tuple[Description, ReplicaLogs]:
     async with open_links(arguments, "yakt") as links:
-        return await describe_cluster(Prober(links))
+        description = await describe_cluster(Prober(links))
+        if isinstance(read, Explain) and isinstance(read.subject, TopicPartition):
+            return description, await ask_replicas(links, description, read.subject)
+        return description, NOT_ASKED

@@ -15,6 +15,7 @@ from yakt.ops.follow.quorum_rows import quorum_answer
 from yakt.queries import explain, what_if
 from yakt.queries.answer import answer
 from yakt.queries.quorum_outlook import NO_VOTERS
+from yakt.queries.replica_logs import NOT_ASKED, ReplicaLogs
 
 Read: TypeAlias = (
     q.WhatIfDown
@@ -57,9 +58,10 @@ def read_of(request: object) -> tuple[Read, int]:
 class Reads:
     """Answers all pages of one command from the same state. `wall_ms` is the time of the description."""
 
-    def __init__(self, cluster: DescribedCluster, wall_ms: int) -> None:
+    def __init__(self, cluster: DescribedCluster, wall_ms: int, replica_logs: ReplicaLogs = NOT_ASKED) -> None:
         self._cluster = cluster
         self._wall_ms = wall_ms
+        self._replica_logs = replica_logs
         self._forecast: what_if.Forecast | None = None
 
     def answer(self, read: Read, min_offset: int = 0) -> Answer:
@@ -103,6 +105,7 @@ class Reads:
             leader="",
             describe_offset=lambda _offset: "at an unknown time",
             voters=cluster.outlook.voters,
+            replica_logs=self._replica_logs,
         )
         lines = explain.entity(cluster.image, context, read.subject)
         return Answer({"offset": cluster.description.offset}, [Row("text", {"text": line}) for line in lines])

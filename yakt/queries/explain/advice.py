@@ -5,6 +5,8 @@ from typing import TypeAlias
 
 import msgspec
 
+from yakt.metadata.rows import PartitionRow
+
 
 class Finding(msgspec.Struct, frozen=True):
     """A sentence or two about the state. A step that is not a command, such as starting a broker, is a finding too."""
@@ -57,6 +59,14 @@ def format_advice(advice: Iterable[Advice], *, at: int | None, takes_writes: boo
 def type_(command: str) -> str:
     """The line that offers a command."""
     return f"Type: {command}"
+
+
+def election_tool(row: PartitionRow, kind: str) -> str:
+    """The command line of Kafka's tool for a preferred or an unclean election."""
+    return (
+        f"kafka-leader-election.sh --bootstrap-server BROKER --election-type {kind} --topic {row.topic} "
+        f"--partition {row.partition}"
+    )
 
 
 def id_list(ids: Iterable[int]) -> str:

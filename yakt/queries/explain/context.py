@@ -14,6 +14,7 @@ from yakt.metadata.permissions import DESCRIBE_CLUSTER, on_cluster, on_topic
 from yakt.metadata.rows import BrokerRow
 from yakt.metadata.settings import ControllerSettings
 from yakt.queries.isr_history import IsrHistory
+from yakt.queries.replica_logs import ReplicaLogs
 
 
 class KnownSession(Protocol):
@@ -76,6 +77,8 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """The voters of the quorum. The rule for completing a reassignment depends on their releases."""
     isr_history: IsrHistory | None = None
     """The past of the partition that is explained; None if it was not read."""
+    replica_logs: ReplicaLogs | None = None
+    """What the replicas of that partition have reported. None except with `--bootstrap-server`."""
     refused: Mapping[int, RefusedBroker] = {}
     crashes: CrashDetector | None = None
     """None unless this node leads, and detects the crashes of brokers."""

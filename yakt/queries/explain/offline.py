@@ -1,14 +1,17 @@
 """EXPLAIN of an offline partition: which broker must return, and what an unclean election would cost."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 
 from yakt.controller.leader_election import choose_unclean
 from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.image import MetadataImage
+from yakt.metadata.printable import printable
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow
-from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration
+from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool
+from yakt.queries.explain.best_replica import compare_replicas
 from yakt.queries.explain.context import ExplainContext
 from yakt.queries.explain.replicas import (
     DIRECTORY_OFFLINE,
@@ -27,7 +30,7 @@ def unclean_candidates(state: MetadataImage, row: PartitionRow) -> list[int]:
     """The replicas that only an unclean election could make the leader of an offline partition, in their order.
 
     A broker that was registered by hand in the place of a process is left out, because it could serve no client. So
-    is a replica whose disk was replaced.
+    is a replica with a new directory id.
     """
     if row.leader != NO_LEADER:
         return []
@@ -42,89 +45,122 @@ def _serving(state: MetadataImage, row: PartitionRow, members: Sequence[int]) ->
 
 def explain_offline(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
     """The ways in which an offline partition can get a leader, the safest first."""
-    if row.isr:
-        was_none = "was in sync last, but it is not" if len(row.isr) == 1 else "were in sync last, but none of them is"
-        yield Finding(
-            "Only a replica that was in sync can lead without losing records. "
-            f"{brokers(row.isr).capitalize()} {was_none} available."
-        )
-    elif row.elr:
-        was = (
-            "it was the last in sync. It is not" if len(row.elr) == 1 else "they were the last in sync. None of them is"
-        )
-        yield Finding(f"{brokers(row.elr).capitalize()} can lead without data loss (ELR): {was} available.")
-        if row.last_known_elr:
-            yield Finding(
-                "A broker that returns after a crash may lack records, and is no longer eligible. If none is left, "
-                f"broker {row.last_known_elr[0]}, which led last, leads again when it is back."
-            )
-    else:
-        yield Finding("No replica is known to be in sync, so none can lead without the risk of losing records.")
-    if not row.isr and not row.elr and row.last_known_elr:
-        yield Finding(
-            f"Broker {row.last_known_elr[0]} led last. It leads again when it is back, and the other replicas drop the "
-            "records that it has lost."
-        )
-    awaited = row.isr or row.elr or row.last_known_elr
-    for member in awaited:
-        yield from _recovery(state, context, row, member)
-    if len(row.isr) == 1 and len(row.replicas) > 1:
-        yield unflushed(row.isr[0])
-    alive, emptied = unclean_candidates(state, row), emptied_replicas(row)
-    kept = [one for one in row.replicas if one not in emptied]
-    if len(kept) > len(awaited) > 0 and not all(was_registered_by_hand(state, one) for one in awaited):
-        yield Finding(
-            "If a disk is lost for good, elect a surviving replica before you start its broker with an empty disk."
-        )
-    if emptied and kept:
-        yield Finding(
-            f"The disk of {'each of ' * (len(emptied) > 1)}{brokers(emptied)} was replaced. Such a replica is not "
-            "elected unless you name it, because the other replicas would delete the records that it lacks."
-        )
+    marked = emptied_replicas(row)
+    if marked:
+        yield _new_directory_ids(row, marked)
+        yield from _asking_replicas(state, context, row)
+    # Once all replicas have new directory ids, the controller disregards them.
+    barred = marked if len(marked) < len(row.replicas) else []
+    yield from _who_may_lead(row, barred)
+    awaited = [one for one in row.isr or row.elr if one not in barred]
+    awaited = awaited or [one for one in row.last_known_elr if one not in barred]
+    yield from _waiting(state, context, row, awaited)
+    alive = unclean_candidates(state, row)
     if context.takes_writes:  # Elsewhere, the controller may be Kafka's, which takes the replicas in their order.
         alive.sort(key=lambda one: one in row.adding)
     if context.sees_configs(row.topic) and is_unclean_election_allowed(state, context.settings, row.topic):
-        yield _automatic_election(context, row, alive, "any other replica" if emptied and kept else "any replica")
+        yield _automatic_election(context, row, alive, "any other replica" if barred else "any replica")
+    if context.replica_logs is not None:
+        yield from compare_replicas(state, row, context.replica_logs)
+        return
     if alive:
-        yield from _unclean_election(context, row, alive)
-    if set(alive) <= set(row.adding) and (absent := [one for one in kept if one not in (*awaited, *alive)]):
+        yield from _unclean_election(state, context, row, alive)
+    yield from _absent(state, row, awaited, alive)
+    if marked and not barred and not awaited:
+        yield from _electing_any(row, _serving(state, row, marked))
+
+
+def _new_directory_ids(row: PartitionRow, marked: Sequence[int]) -> Finding:
+    text = (
+        f"{brokers(marked).capitalize()} {'has' if len(marked) == 1 else 'each have'} a new directory id. Such a "
+        "replica may have all its records, as after meta.properties was recreated, or none, as on a new disk."
+    )
+    if len(marked) < len(row.replicas):
+        text += " The controller cannot tell which, so it elects that replica only if you name it."
+    return Finding(text)
+
+
+def _asking_replicas(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
+    """The command that compares the replicas, unless it is the one that is being answered."""
+    if context.replica_logs is not None or context.at is not None:
+        return
+    serving = _serving(state, row, row.replicas)
+    broker = state.brokers.get(serving[0]) if serving and context.sees_brokers else None
+    address = "HOST:PORT"
+    if broker is not None and broker.end_points:
+        point = broker.end_points[0]
+        host = f"[{point.host}]" if ":" in point.host else point.host
+        address = shlex.quote(printable(f"{host}:{point.port}"))
+    yield Finding(
+        "Before any election, ask the replicas what they have. This command names the best one, and says how to elect "
+        f"it: yakt explain {row.name} --bootstrap-server {address}"
+    )
+
+
+def _who_may_lead(row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
+    """The replicas that the controller elects without a command."""
+    isr = [one for one in row.isr if one not in barred]
+    elr = [one for one in row.elr if one not in barred]
+    last_leader = next((one for one in row.last_known_elr[:1] if one not in barred), None)
+    if isr:
+        was_none = "was in sync last, but it is not" if len(isr) == 1 else "were in sync last, but none of them is"
+        yield Finding(
+            "Only a replica that was in sync can lead without losing records. "
+            f"{brokers(isr).capitalize()} {was_none} available."
+        )
+    elif elr:
+        was = "it was the last in sync. It is not" if len(elr) == 1 else "they were the last in sync. None of them is"
+        yield Finding(f"{brokers(elr).capitalize()} can lead without data loss (ELR): {was} available.")
+        if last_leader is not None:
+            yield Finding(
+                "A broker that returns after a crash may lack records, and is no longer eligible. If none is left, "
+                f"broker {last_leader}, which led last, leads again when it is back."
+            )
+    else:
+        yield Finding("No replica is known to be in sync, so none can lead without the risk of losing records.")
+        if last_leader is not None:
+            yield Finding(
+                f"Broker {last_leader} led last. It leads again when it is back, and the other replicas drop the "
+                "records that it has lost."
+            )
+
+
+def _waiting(
+    state: MetadataImage, context: ExplainContext, row: PartitionRow, awaited: Sequence[int]
+) -> Iterator[Advice]:
+    """How to bring back the replicas that the controller waits for, and what can go wrong with that."""
+    for member in awaited:
+        yield from _recovery(state, context, row, member)
+    if awaited and len(row.isr) == 1 and len(row.replicas) > 1:
+        yield unflushed(row.isr[0])
+    unmarked_count = len(row.replicas) - len(emptied_replicas(row))
+    if unmarked_count > len(awaited) > 0 and not all(was_registered_by_hand(state, one) for one in awaited):
+        yield Finding(
+            "If a disk is lost for good, elect a surviving replica before you start its broker with an empty disk."
+        )
+
+
+def _absent(state: MetadataImage, row: PartitionRow, awaited: Sequence[int], alive: Sequence[int]) -> Iterator[Advice]:
+    """The replicas that are down, where the ISR's history does not say whether they are better than the live ones."""
+    has_old_candidate = not set(alive) <= set(row.adding)
+    unranked = emptied_replicas(row) if has_old_candidate else row.replicas
+    serving = _serving(state, row, unranked)
+    if absent := [one for one in unranked if one not in (*awaited, *serving)]:
         yield Finding(
             f"{brokers(absent).capitalize()} may still have records of {row.name}. For an unclean election, bring "
             f"{'it' if len(absent) == 1 else 'them'} back with the same disks, and ask again."
         )
-    if emptied:
-        yield from _electing_emptied(context, row, _serving(state, row, emptied), kept)
 
 
-def _electing_emptied(
-    context: ExplainContext, row: PartitionRow, alive: Sequence[int], kept: Sequence[int]
-) -> Iterator[Advice]:
-    """The last resort: a leader whose disk was replaced. `alive` are such replicas, and `kept` are all others.
-
-    The command is offered for pasting only if no replica has kept its disk.
-    """
-    if kept:
-        if context.takes_writes and context.at is None:
-            yield Finding(
-                "Elect a replica on a new disk only if you have restored its files, or if the data of "
-                f"{brokers(kept)} is gone too. That can lose all records: "
-                f"PARTITION LEADER {row.name} to=ID unclean=true."
-            )
-        return
-    yield Finding(
-        "The disks of all replicas were replaced. A replica has records only if it had started to copy them, or if "
-        f"you have restored its files. Compare them with kafka-log-dirs.sh --describe --topic-list {row.topic}, and "
-        "elect the largest."
-    )
-    if not alive:
-        yield Finding(f"Start {brokers(row.replicas)}, and ask again.")
-        return
-    yield Suggestion(
-        command=f"PARTITION LEADER {row.name} to={alive[0]} unclean=true",
-        purpose="If no other replica is larger:",
-        risk=f"If broker {alive[0]} leads, the records that it lacks are lost for good, which may be all of them.",
-        tool=election_tool(row, "unclean"),
-    )
+def _electing_any(row: PartitionRow, alive: Sequence[int]) -> Iterator[Advice]:
+    """The way out if all replicas have new directory ids, and the metadata does not say which was last in sync."""
+    if alive:
+        yield Suggestion(
+            command=f"PARTITION LEADER {row.name} to={alive[0]} unclean=true",
+            purpose="Only if you know that no replica has any records:",
+            risk=f"If broker {alive[0]} leads, the records that it lacks are lost for good, which may be all of them.",
+            tool=election_tool(row, "unclean"),
+        )
 
 
 def unflushed(member: int) -> Finding:
@@ -132,14 +168,6 @@ def unflushed(member: int) -> Finding:
     return Finding(
         f"Broker {member} is the only replica in sync. If its machine fails, or loses power, it leads again after the "
         "restart, and records that were not on its disk yet are lost."
-    )
-
-
-def election_tool(row: PartitionRow, kind: str) -> str:
-    """The command line of Kafka's tool for a preferred or an unclean election."""
-    return (
-        f"kafka-leader-election.sh --bootstrap-server BROKER --election-type {kind} --topic {row.topic} "
-        f"--partition {row.partition}"
     )
 
 
@@ -191,7 +219,9 @@ def _automatic_election(context: ExplainContext, row: PartitionRow, alive: Seque
     )
 
 
-def _unclean_election(context: ExplainContext, row: PartitionRow, alive: Sequence[int]) -> Iterator[Advice]:
+def _unclean_election(
+    state: MetadataImage, context: ExplainContext, row: PartitionRow, alive: Sequence[int]
+) -> Iterator[Advice]:
     """Suggest the live replica that was in sync most recently, or none if the log does not show which that is.
 
     A write with acks=all is acknowledged only when the whole ISR has it. So a replica has all such writes up to the
@@ -201,15 +231,18 @@ def _unclean_election(context: ExplainContext, row: PartitionRow, alive: Sequenc
     yield Finding(f"{brokers(alive).capitalize()} {is_are} alive, but out of sync.")
     departures = {} if context.isr_history is None else context.isr_history.departures
     known = [one for one in alive if one in departures]
+    marked = emptied_replicas(row)
     if not known:
-        yield from _unknown_loss(context, row, alive)
+        yield from _unknown_loss(context, alive)
+        if not marked:  # Otherwise the answer has started with that command.
+            yield from _asking_replicas(state, context, row)
         return
     best = max(known, key=lambda one: departures[one].offset)
     which = f"Broker {best}" if len(alive) == 1 else f"Of these, broker {best} was in sync most recently: it"
     yield Finding(f"{which} left the ISR {_when(context, departures[best])}.")
     for member in row.replicas:
         is_better = member in departures and departures[member].offset > departures[best].offset
-        if is_better and member not in row.isr + row.elr + row.last_known_elr:
+        if is_better and member not in (*row.isr, *row.elr, *row.last_known_elr, *marked):
             yield Finding(
                 f"Broker {member} is not available, but left the ISR later, "
                 f"{_when(context, departures[member])}. Fewer records are lost if you can bring it back "
@@ -225,29 +258,25 @@ def _unclean_election(context: ExplainContext, row: PartitionRow, alive: Sequenc
             f"{risk} Kafka's unclean election would choose broker {alive[0]}, the first replica that is alive, and can "
             f"lose more. To get broker {best}, stop {brokers(first)} first, and ask again."
         )
+    purpose = "To accept this loss instead of waiting:"
+    if marked:
+        purpose = f"{brokers(marked).capitalize()} may still have them. Only if you have found that they are gone:"
     yield Suggestion(
         command=f"PARTITION LEADER {row.name} to={best} unclean=true",
-        purpose="To accept this loss instead of waiting:",
+        purpose=purpose,
         risk=risk,
         tool=election_tool(row, "unclean") if best == alive[0] else None,
     )
 
 
-def _unknown_loss(context: ExplainContext, row: PartitionRow, alive: Sequence[int]) -> Iterator[Advice]:
+def _unknown_loss(context: ExplainContext, alive: Sequence[int]) -> Iterator[Advice]:
     it = "it" if len(alive) == 1 else "any of them"
     why = "The log that this node has kept does not show"
-    if not context.has_log:
-        why = "Unlike yakt follow, the brokers do not report"
-    elif context.isr_history is None:
+    if context.isr_history is None:
         why = "The log could not be read in time (a larger timeout= helps) to find out"
     yield Finding(
         f"{why} when {it} was last in sync with the data that it has now. So it is unknown how many "
         "records an unclean election would lose, possibly all of them, and no replica is suggested."
-    )
-    how = f"PARTITION LEADER {row.name} to=ID unclean=true" if context.takes_writes else "an unclean election"
-    yield Finding(
-        f"To accept the loss, compare the replicas with kafka-log-dirs.sh --describe --topic-list {row.topic}, and "
-        f"elect the one that has the most records with {how}."
     )
 
 

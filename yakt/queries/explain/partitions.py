@@ -13,9 +13,9 @@ from yakt.metadata.config_keys import split_list
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, RECOVERING, TOPIC_CONFIG, PartitionRow
 from yakt.queries import what_if
-from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, id_list
+from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool, id_list
 from yakt.queries.explain.context import ExplainContext
-from yakt.queries.explain.offline import election_tool, explain_offline, unflushed
+from yakt.queries.explain.offline import explain_offline, unflushed
 from yakt.queries.explain.reassigning import draining
 from yakt.queries.explain.replicas import (
     DIRECTORY_OFFLINE,
