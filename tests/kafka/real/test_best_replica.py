@@ -1,0 +1,79 @@
+"""Real brokers say what their replicas have, and the election that EXPLAIN advises keeps the records."""
+
+import shlex
+import subprocess
+from contextlib import ExitStack
+from functools import partial
+
+import pytest
+
+from tests.kafka.lab.cluster import SESSION_MS, running_cluster
+from tests.kafka.lab.kafka_controller import KafkaController
+from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
+from tests.lab.broker.wire import free_ports
+from tests.support.diverged_logs import AUTHORIZER, DivergedLogs, command_for, elect_with_yakt
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+
+
+def use_kafkas_controller(cluster, directory, stack):
+    port = free_ports(1)
+    controller = KafkaController(
+        id=1,
+        port=port,
+        voters=[f"1@127.0.0.1:{port}"],
+        data=directory / "kafka",
+        release=cluster.releases[-1],
+        log_path=directory / "kafka.log",
+        report=print,
+        more={**AUTHORIZER, "broker.session.timeout.ms": str(SESSION_MS)},
+    )
+    controller.format(cluster.tools(), cluster.broker(11).cluster_id)
+    log = stack.enter_context(controller.log_path.open("w"))
+    process = stack.enter_context(subprocess.Popen(controller.command(), stdout=log, stderr=log))
+    stack.callback(process.kill)
+    for broker in cluster.processes.brokers.values():
+        broker.voters = controller.voters
+
+
+def elect_with_kafka(cluster, directory, text):
+    for command in command_for("Kafka", text).replace("BROKER", cluster.broker(12).address).split(" && "):
+        program, *words = shlex.split(command)
+        if program == "echo":
+            subprocess.run(command, shell=True, check=True, cwd=directory)
+        else:
+            words = [str(directory / word) if word.endswith(".json") else word for word in words]
+            cluster.tools()(program.removeprefix("kafka-").removesuffix(".sh"), *words)
+
+
+@pytest.mark.parametrize(
+    ("controllers", "releases"),
+    [
+        ("YAKt", [OLDEST, NEWEST, NEWEST]),
+        pytest.param("YAKt", [NEWEST, OLDEST, NEWEST], marks=BEFORE_RELEASE),
+        pytest.param("Kafka", [NEWEST] * 3, marks=BEFORE_RELEASE),
+        pytest.param("Kafka", [OLDEST] * 3, marks=BEFORE_RELEASE),
+    ],
+)
+def test_the_advised_election_keeps_the_acknowledged_records(kafka_tools, tmp_path, controllers, releases):
+    async def start(*broker_ids):
+        for broker_id in broker_ids:
+            cluster.processes.start(broker_id)
+        await cluster.processes.wait_serving(*broker_ids)
+
+    with ExitStack() as stack, running_cluster(releases, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+        brokers = cluster.processes.brokers
+        for broker in brokers.values():
+            broker.more = {**broker.more, **AUTHORIZER}
+            broker.log_dirs = 1
+        elect = partial(elect_with_yakt, str(cluster.processes.node(1).line_address))
+        if controllers == "Kafka":
+            use_kafkas_controller(cluster, tmp_path, stack)
+            elect = partial(elect_with_kafka, cluster, tmp_path)
+        cluster.call(start, *brokers)
+        addresses = {broker.id: broker.address for broker in brokers.values()}
+        logs = DivergedLogs(addresses, cluster.pause, partial(cluster.call, start))
+        logs.create()
+        cluster.kill(13)
+        logs.check_permissions()
+        logs.follow_advice(elect)

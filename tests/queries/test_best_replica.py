@@ -1,0 +1,86 @@
+"""The comparison of the logs that replicas have reported, and the advice that follows from it."""
+
+import pytest
+from msgspec.structs import replace
+
+from tests.controller.disks import Brokers
+from tests.ops.brokers.descriptions import described
+from yakt.kafka.messages.topics import OngoingPartitionReassignment
+from yakt.metadata.directories import LOST
+from yakt.metadata.entities import TopicPartition
+from yakt.metadata.queries import Explain
+from yakt.metadata.records import PartitionChangeRecord
+from yakt.ops.brokers.description import DescribedCluster
+from yakt.ops.brokers.reads import Reads
+from yakt.queries.replica_logs import ReplicaLog, ReplicaLogs, best_replica, lost_offsets
+
+
+def log(ends, start=0, **more):
+    return ReplicaLog(start_offset=start, end_offset=max(ends.values()), epoch=max(ends), epoch_ends=ends, **more)
+
+
+def explain(logs, isr=(), marked=(), **more):
+    description = described([[11, 12]], behind=[11, 12], failed=marked, refilling=frozenset(marked), **more)
+    [topic] = description.topics
+    topic = replace(topic, partitions=(replace(topic.partitions[0], isr_nodes=isr),))
+    reads = Reads(DescribedCluster(replace(description, topics=[topic])), 0, ReplicaLogs(logs, {}))
+    return "\n".join(row.pairs["text"] for row in reads.answer(Explain(TopicPartition("orders", 0))).rows)
+
+
+@pytest.mark.parametrize(
+    ("worse", "better", "lost"),
+    [
+        (log({0: 600}), log({0: 100, 1: 200}), range(100, 600)),
+        (log({0: 100}), log({0: 200}, start=190), range(0)),
+        (log({0: 100}), log({0: 200}, start=200), range(0)),
+        (log({5: 100}, start=100), log({4: 150}), range(0)),
+        (log({0: 100}, start=50), log({0: 100}), range(0)),
+        (log({0: 10, 1: 20, 2: 30}), log({0: 10, 1: 15, 3: 40}), range(15, 30)),
+        (log({0: 600}), log({1: 200}), None),
+    ],
+)
+def test_the_most_recent_log_is_the_best_whatever_its_size(worse, better, lost):
+    assert best_replica({1: worse, 2: better}) == best_replica({2: better, 1: worse}) == 2
+    assert lost_offsets(worse, better) == lost
+
+
+@pytest.mark.parametrize(("isr", "marked"), [((12,), [12]), ((), [12]), ((), [11, 12])])
+def test_a_replica_with_a_new_directory_id_is_judged_by_its_log(isr, marked):
+    text = explain({11: log({0: 100}), 12: log({0: 200})}, isr, marked)
+    assert "--to 12 --unclean\nDo not use kafka-leader-election.sh" in text
+    assert "--to 11 --unclean" in explain({11: log({0: 100}), 12: log({-1: 0})}, isr, marked)
+
+
+def test_the_replicas_of_a_running_reassignment_are_not_reordered():
+    moving = {("orders", 0): OngoingPartitionReassignment(0, (11, 12), (11,), ())}
+    text = explain({11: log({0: 10}), 12: log({0: 200})}, reassignments=moving)
+    assert "stop broker 11 first" in text
+    assert "With Kafka's controllers" not in text
+
+
+def test_any_timestamp_can_be_shown():
+    text = explain({11: log({0: 1}, newest_ms=2**63 - 1), 12: log({0: 1}, newest_ms=1000)})
+    assert f"is {2**63 - 1}." in text
+    assert "is 1970-01-01T00:00:01Z." in text
+
+
+@pytest.mark.parametrize("has_elr", [False, True])
+def test_a_node_first_advises_to_ask_the_replicas_after_a_new_directory_id(has_elr):
+    brokers = Brokers(has_elr)
+    brokers.create("11,12")
+    brokers.stop(11, 12)
+    brokers.disks[12][0] = brokers.cluster.new_uuid()
+    brokers.start(11, 12)
+    text = brokers.explain()
+    assert text.index("new directory id") < text.index("yakt explain t:0 --bootstrap-server") < text.index("Type: ")
+    assert not any(words in text for words in ("replaced", "about to elect", "without data loss", "leads again"))
+
+
+def test_a_partition_that_an_earlier_release_left_without_an_isr_has_a_way_out():
+    brokers = Brokers(False)
+    brokers.create("11,12")
+    forgotten = PartitionChangeRecord(0, brokers.row.topic_id, isr=(), leader=-1, directories=(LOST, LOST))
+    brokers.cluster.write(forgotten)
+    text = brokers.explain()
+    assert text.index("--bootstrap-server") < text.index("Type: PARTITION LEADER t:0 to=11 unclean=true")
+    assert brokers.do("PARTITION LEADER t:0 to=11 unclean=true")["leader"] == 11
