@@ -11,8 +11,9 @@ import pytest
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.records import RECORDS, Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
-from tests.kafka.real.advice import type_the_only_write, wait_for_isr
+from tests.kafka.real.advice import explain, type_the_only_write, wait_for_isr
 from tests.lab.broker.wire import eventually
+from tests.support.diverged_logs import elect_with_yakt, explain_at
 from yakt.ids import format_uuid
 from yakt.logfiles.state import load_image
 
@@ -159,7 +160,10 @@ def test_new_directory_ids_on_intact_disks_and_on_ephemeral_ones(kafka_tools, tm
             wait_until_said(cluster, topic, "new directory id")
             assert leader_of(cluster, topic) in (None, -1)
         assert records.read("unclean") == records.acknowledged["unclean"][:RECORDS]
-        cluster.ask("PARTITION LEADER named:0 to=12 unclean=true")
+        [first] = [line for line in explain(cluster, "named:0") if "yakt explain named:0 --bootstrap-server" in line]
+        advice = eventually(lambda: explain_at(first.split()[-1], "named"), lambda text: "is unknown" not in text)
+        assert "Broker 12 has a new directory id" in advice
+        elect_with_yakt(str(cluster.processes.node(1).line_address), advice)
 
         cluster.terminate(11)
         recreate_meta_properties(cluster, 11)
