@@ -12,9 +12,11 @@ import pytest
 import trio
 
 from tests.checked_load import CheckedLoad
+from tests.ops.backup.commands import restore, yakt
 from tests.support import failing_disk
+from tests.support.bad_days import health
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
-from tests.support.failing_disk import FAULTS, damage, damage_batch, log_files
+from tests.support.failing_disk import FAULTS, OTHER_DISK_ERRORS, damage, damage_batch, log_files, make_unreadable
 from yakt.config.settings import LogConfig
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs
@@ -88,7 +90,7 @@ class Nodes:
         for node in self.all:
             await node.kill()
         for node in self.all:
-            unreadable = {path.name for path in node.config_path.parent.glob("unreadable/*")}
+            unreadable = {path.stem for path in node.config_path.parent.glob("unreadable/*")}
             assert not [path for path in needed_files(node) if str(path.stat().st_ino) in unreadable]
             store = open_store(node.config.node.data, node.config.cluster.id, node.id, None)
             store.close()
@@ -181,10 +183,14 @@ async def test_damage_in_a_single_segment_or_snapshot_is_found_although_nobody_r
         await nodes.check_after_a_crash()
 
 
-async def test_no_write_is_lost_if_a_cleanup_job_deletes_the_segments_of_all_nodes(tmp_path):
+@pytest.mark.parametrize("with_others", repeated(True, False))
+async def test_no_write_is_lost_if_a_cleanup_job_deletes_the_files_of_all_nodes(tmp_path, with_others):
     async with running(tmp_path) as nodes:
         await nodes.write(40)
         epoch, deleted = await nodes.epoch(), [(node, log_files(node, "*.log")) for node in nodes.all]
+        for node in nodes.all if with_others else ():
+            for path in (node.config.node.data / fmt.LOCK, *small_files(node)):
+                path.unlink()
         for _, paths in deleted:
             for path in paths:
                 path.unlink()
@@ -277,10 +283,56 @@ async def test_nothing_is_written_while_the_directory_is_moved_and_a_stopping_no
         node.terminate()
         await node.wait_until("down")
         await nodes.start(node)
-        (data / fmt.LOCK).unlink()
-        await until(partial(has_code, node, True))
-        await nodes.restart(node)
         await nodes.check_after_a_crash()
+
+
+async def test_the_advised_backup_saves_a_node_whose_whole_directory_was_deleted(tmp_path):
+    async with running(tmp_path, 1) as nodes:
+        node, backup = nodes.leader, tmp_path / "backup"
+        await nodes.write(5)
+        node.config.node.data.rename(tmp_path / "deleted")
+        shutil.rmtree(tmp_path / "deleted")
+        said = await health(node, reason="before any restart")
+        assert "cannot write a snapshot" in str(await ask(node, "SNAPSHOT CREATE wait=true"))
+        advice = re.search(r"yakt (snapshot save .*?) \(", str(said["reasons"]))[1]
+        await yakt(*advice.replace("FILE", str(backup)).replace("HOST:PORT", str(node.line_address)).split())
+        await node.kill()
+        await restore(node, backup)
+        await nodes.start(node)
+        await nodes.check_after_a_crash()
+
+
+async def test_the_scrubber_repairs_after_each_error_of_a_failing_disk_and_reports_other_errors(tmp_path):
+    async with running(tmp_path, 1) as nodes:
+        node = nodes.leader
+        await nodes.write(40, snapshot=True)
+        identity = node.config.node.data / fmt.META_PROPERTIES
+        paths = [node.config.node.data / name for name in (fmt.QUORUM_STATE, fmt.VOTERS, fmt.LINEAGE)]
+        damaged = dict(zip([log_files(node, "*.log")[0], *paths], OTHER_DISK_ERRORS, strict=False))
+        link = make_unreadable(node, identity, "estale")
+        for path, error in damaged.items():
+            damage(node, path, error)
+        for path in damaged:
+            await wait_repaired(node, path)
+        assert "file_unreadable" in (await health(node, reason=f"{identity} cannot be read"))["codes"]
+        assert str(identity) not in logged(node, FOUND)
+        link.unlink()
+        await nodes.check_after_a_crash()
+
+
+@pytest.mark.parametrize("error", repeated("estale", "eacces", *OTHER_DISK_ERRORS))
+async def test_a_follower_catches_up_although_the_leader_cannot_read_its_log(tmp_path, error):
+    async with running(tmp_path, scrubs=False) as nodes:
+        await nodes.write(5)
+        lagging = next(node for node in nodes.all if node is not nodes.leader)
+        await lagging.kill()
+        offset = await nodes.write(60)
+        await nodes.restart(*(node for node in nodes.all if node is not lagging))
+        failing = nodes.leader
+        damage(failing, log_files(failing, "*.log")[1], error)
+        await nodes.start(lagging)
+        assert (await ok(lagging, "STATUS")).pairs["applied"] > offset
+        assert ("handing over" in failing.log_path.read_text()) == (error not in OTHER_DISK_ERRORS)
 
 
 @pytest.mark.before_release

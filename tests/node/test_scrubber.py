@@ -9,95 +9,18 @@ import pytest
 import trio
 
 from tests.logs import capture_logs
-from tests.node.cluster import SNAPSHOTS_ON_REQUEST, Cluster, at_once
+from tests.node.cluster import Cluster
+from tests.node.scrubbed import ALL_FAULTS, Scrubbed, check_start, seeds, with_history, write
 from tests.storage.fake_files import PowerCut
-from tests.support.failing_disk import FAULTS, damaged_bytes
+from tests.support.failing_disk import FAULTS
 from yakt.errors import RefusedError, StorageError
-from yakt.node.scrubber import FOUND, REPAIRED, Scrubber
-from yakt.node.snapshots import Snapshots
+from yakt.node.scrubber import FOUND, REPAIRED
 from yakt.storage import format as fmt
 from yakt.storage.damage import FileDamage
 from yakt.storage.disk import Space
 from yakt.storage.store import LogLimits
 
 pytestmark = pytest.mark.usefixtures("autojump_clock")
-ALL_FAULTS = (*FAULTS, "longer")
-
-
-def seeds(quick, in_ci, total):
-    marks = [pytest.mark.slow, pytest.mark.before_release]
-    return [pytest.param(seed, marks=marks[: (seed >= quick) + (seed >= in_ci)]) for seed in range(total)]
-
-
-class Scrubbed:
-    """A node with its scrubber."""
-
-    def __init__(self, node, in_thread=at_once):
-        self.node, self.store, self.files = node, node.store, node.files
-        self.snapshots = Snapshots(node.store, node.driver, SNAPSHOTS_ON_REQUEST, in_thread)
-        self.scrubber = Scrubber(node.store, self.snapshots, in_thread)
-
-    def names(self, suffix=""):
-        """The files on the disk that a start would read."""
-        names = [name for name in self.files.names() if name.endswith(suffix) and "truncated" not in name]
-        return [name for name in names if not name.endswith((fmt.DELETED, fmt.PART))]
-
-    def damage(self, name, fault, share=0.5):
-        data = self.files.content(name)
-        if fault == "missing" or not data:
-            self.files.unlink(name)
-            self.files.sync_directory(name.rpartition("/")[0])
-        elif fault == "eio":
-            self.files.make_unreadable(name)
-        else:
-            self.files.overwrite(name, damaged_bytes(data, fault, int(len(data) * share)))
-
-    async def find(self):
-        await self.scrubber.check_quickly()
-        await self.scrubber.scrub()
-        return list(self.store.damage.unrepaired)
-
-    async def find_and_repair(self):
-        await self.find()
-        await self.scrubber.repair()
-
-
-def write(node, number):
-    for _ in range(number):
-        reply = node.write(f"CONFIG SET client-metrics/m{node.store.end_offset} metrics=a")
-        node.cluster.run(0.01)
-    return reply
-
-
-async def with_history(size=1, last_writes=8):
-    """A leader with several segments and two snapshots, whose high watermark is durable."""
-    one = Scrubbed(Cluster(size=size, limits=LogLimits(segment_bytes=700, tail_bytes=400)).elect())
-    for _ in range(2):
-        write(one.node, 8)
-        await one.snapshots.take()
-    if last_writes:
-        write(one.node, last_writes)
-    probe = one.node.driver.begin_probe()
-    probe.run()
-    one.node.driver.flushed(probe)
-    return one
-
-
-def check_start(node):
-    """After a power failure, the node must start with the same vote, the same end and the same metadata."""
-    core, image = node.driver.core, node.driver.loader.image
-    node.cluster.kill(node)
-    node.boot()
-    found = node.store.recovered
-    assert (found.epoch, found.end_offset, found.directory_id) == (
-        core.epoch,
-        core.log_end_offset,
-        core.me.directory_id,
-    )
-    voted = core.quorum.election.voted
-    assert (found.voted and found.voted.id) == (voted and voted.id)
-    node.cluster.elect()
-    assert node.driver.loader.image.hash == image.hash
 
 
 @pytest.mark.parametrize("fault", ALL_FAULTS)

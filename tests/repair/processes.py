@@ -1,13 +1,12 @@
 """Real nodes with several segments, epochs and snapshots, and the five faults on real files."""
 
-import os
 import shutil
-import sys
 from contextlib import asynccontextmanager
 
 import attrs
 import trio
 
+from tests.support import failing_disk
 from tests.support.cluster import HANGS_S, ask, ok, steady
 from yakt.config.settings import LogConfig
 from yakt.lab.dev.cluster import open_cluster
@@ -15,25 +14,6 @@ from yakt.lab.dev.configs import dev_configs
 from yakt.storage import format as fmt
 
 WRITES = 60
-SERVE = """
-import errno, os, sys
-from pathlib import Path
-from yakt.cli import main
-bad = {link.stat().st_ino for link in Path(sys.argv[2]).parent.glob("unreadable-*")}
-def failing(read):
-    def run(handle, *arguments):
-        if os.fstat(handle).st_ino in bad:
-            raise OSError(errno.EIO, "Input/output error")
-        return read(handle, *arguments)
-    return run
-os.pread, os.preadv = failing(os.pread), failing(os.preadv)
-sys.exit(main(sys.argv[1:]))
-"""
-"""`yakt`, except that each file with a hard link `unreadable-…` beside the configuration gives EIO."""
-
-
-def serve(config_path):
-    return [sys.executable, "-c", SERVE, "serve", str(config_path)]
 
 
 def configs_in(directory, nodes, *, http=False):
@@ -88,7 +68,7 @@ def reset(template, node):
 
 
 @asynccontextmanager
-async def copy_of(template, directory, configs=None, command=serve):
+async def copy_of(template, directory, configs=None, command=failing_disk.command):
     """A stopped cluster with the data of `make_template`."""
     configs = configs or configs_in(directory, len(list(template.glob("node?"))))
     async with open_cluster(configs, directory, lambda _: None, command=command) as cluster:
@@ -109,8 +89,8 @@ def contents(node):
 def damage(node, path, fault, at=None):
     data = bytearray(path.read_bytes())
     at = len(data) // 2 if at is None else at
-    if fault == "eio":
-        os.link(path, node.config_path.with_name(f"unreadable-{path.stat().st_ino}"))
+    if fault in ("eio", *failing_disk.OTHER_DISK_ERRORS):
+        failing_disk.make_unreadable(node, path, fault)
         return
     path.unlink()
     if fault == "flip":

@@ -30,6 +30,7 @@ from tests.repair.processes import (
     write,
 )
 from tests.support.cluster import HANGS_S, ask, leader_of, ok
+from tests.support.failing_disk import OTHER_DISK_ERRORS
 from tests.support.releases import SOURCES, check_out, run_release
 from yakt.client import open_client
 from yakt.config.settings import TlsConfig
@@ -85,6 +86,17 @@ async def test_nodes_with_different_damaged_batches_all_start_and_keep_their_his
             assert "yakt_storage_repairs_total 1.0" in get(node, "/metrics")[1]
             assert len(list(node.config.node.data.glob("yakt.damaged/*.log"))) == 2
         assert all(path.read_bytes()[:4096] == data[:4096] for path, data in before.items() if len(data) > 8192)
+
+
+async def test_each_error_of_a_failing_disk_starts_a_repair(three, tmp_path):
+    async with copy_of(three, tmp_path) as cluster:
+        for index, error in enumerate(OTHER_DISK_ERRORS):
+            node = cluster.node(index % 3 + 1)
+            damage(node, log_files(node, "log")[index], error)
+        await start(cluster, 1, 2, 3)
+        for node in cluster.nodes.values():
+            assert OTHER_DISK_ERRORS[node.id - 1].upper() in await logged(node, "the log is damaged")
+            await check_whole(node)
 
 
 async def test_a_batch_that_nobody_has_keeps_all_nodes_waiting_with_their_files_unchanged(three, tmp_path, monkeypatch):

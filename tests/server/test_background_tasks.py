@@ -59,6 +59,7 @@ SUPERVISED = {
     "scrubbing": [(Scrubber, "_keep_scrubbing")],
     "watching the files": [(Scrubber, "_keep_watching")],
     "repairing": [(Scrubber, "_keep_repairing")],
+    "retrying reads": [(Scrubber, "_keep_retrying")],
     "old images": [(memory, "free_unused")],
     "garbage collection": [(memory, "collect_garbage")],
     "figures": [(FigureHistory, "run")],

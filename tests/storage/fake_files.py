@@ -143,10 +143,12 @@ class FakeFiles:
     def unlock(self) -> None:
         self._locked = False
 
-    def has_lost_lock(self, name: str) -> bool:
-        return not self._locked
+    def keep_lock(self) -> str | None:
+        return None if self._locked else "the directory is not locked"
 
     def status(self, name: str) -> FileStatus:
+        if (error := self.fail("status", name)) is not None:
+            raise error
         node = self._node(name)
         return FileStatus(len(node.content), node)
 

@@ -1,8 +1,8 @@
 """Damages the files of running nodes, and runs `yakt serve CONFIGURATION` on a disk that can return read errors.
 
-A read fails with EIO if the file has a hard link in the directory `unreadable` beside the configuration. So a new file
-of the same name is readable, as on a disk with bad blocks. If a file `no-scrubbing` is there too, the node finds damage
-only when a fetch or a query meets it.
+A read fails if the file has a hard link in the directory `unreadable` beside the configuration. The link's name has the
+inode and the error, such as `1234.eio`. So a new file of the same name is readable, as on a disk with bad blocks. If a
+file `no-scrubbing` is there too, the node finds damage only when a fetch or a query meets it.
 """
 
 import errno
@@ -18,6 +18,8 @@ from yakt.storage.format import LOG_DIRECTORY
 from yakt.storage.scan import read_headers
 
 FAULTS = ("bit", "zeros", "truncated", "missing", "eio")
+OTHER_DISK_ERRORS = ("enodata", "eilseq", "ebadmsg", *["euclean"] * (sys.platform == "linux"))
+"""A fault can also be the name of any other error."""
 FIELDS = {"base offset": 7, "length": 11, "epoch": 15, "records": 64}
 """A byte of each part of a batch."""
 
@@ -41,14 +43,20 @@ def damaged_bytes(data, fault, at):
     return {"truncated": data[:at], "longer": data + b"garbage"}[fault]
 
 
+def make_unreadable(node, path, error):
+    """Returns the link. The file is readable again when that is deleted."""
+    link = node.config_path.with_name("unreadable") / f"{path.stat().st_ino}.{error}"
+    link.parent.mkdir(exist_ok=True)
+    link.hardlink_to(path)
+    return link
+
+
 def damage(node, path, fault, at=None):
     """Damage a file in place, by default in its middle."""
     if fault == "missing":
         path.unlink()
-    elif fault == "eio":
-        links = node.config_path.with_name("unreadable")
-        links.mkdir(exist_ok=True)
-        (links / str(path.stat().st_ino)).hardlink_to(path)
+    elif hasattr(errno, fault.upper()):
+        make_unreadable(node, path, fault)
     else:
         path.chmod(0o600)
         with path.open("r+b") as file:
@@ -69,8 +77,9 @@ def damage_batch(node, offset, field):
 def serve(config_path):
     def failing(read):
         def run(handle, *arguments):
-            if (config_path.with_name("unreadable") / str(os.fstat(handle).st_ino)).exists():
-                raise OSError(errno.EIO, os.strerror(errno.EIO))
+            for link in config_path.with_name("unreadable").glob(f"{os.fstat(handle).st_ino}.*"):
+                number = getattr(errno, link.suffix[1:].upper())
+                raise OSError(number, os.strerror(number))
             return read(handle, *arguments)
 
         return run

@@ -46,6 +46,7 @@ class ReasonCode(StrEnum):
     DISK_FULL = auto()
     DISK_NEARLY_FULL = auto()
     LEADER_SNAPSHOT_DAMAGED = auto()
+    FILE_UNREADABLE = auto()
     # Logs that contradict one another
     OTHER_LINEAGE = auto()
     SECOND_CLUSTER = auto()

@@ -80,7 +80,7 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
         case queries.ReadSnapshot(id=name, start=start):
             snapshot_id = parse_snapshot_id(name)
             await view.snapshots.wait_written(snapshot_id)
-            return read_part(view.store, snapshot_id, start)
+            return read_part(view.snapshots.holder_of(snapshot_id), snapshot_id, start)
         case queries.VerifySnapshot(id=name):
             snapshot_id, size = find_snapshot(view.store.snapshots, name)
             records, _ = await verify_snapshot(view.store, snapshot_id, view.present.old_images)

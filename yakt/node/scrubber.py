@@ -1,8 +1,9 @@
 """The tasks with which a running node checks its files and repairs them. `yakt.storage.scrub` explains the method.
 
-Three tasks run side by side. One reads all files slowly. Another only compares their names and sizes, but often,
+Four tasks run side by side. One reads all files slowly. Another only compares their names and sizes, but often,
 because writes that are acknowledged into a deleted segment cannot wait for the end of a pass. The third repairs what
-those two and ordinary reads have found.
+those two and ordinary reads have found. The fourth repeats the reads that failed with an error that shows no damage, to
+learn whether the error lasts.
 """
 
 import sys
@@ -13,16 +14,16 @@ from itertools import count
 from typing import TypeVar, assert_never
 
 import trio
+from msgspec.structs import replace
 
 from yakt import budget
 from yakt.errors import ReadError, RefusedError
-from yakt.ids import Instant
 from yakt.logger import logger
 from yakt.metadata.reasons import Reason, ReasonCode
-from yakt.net.log_limiter import LogLimiter
+from yakt.node.failed_fetches import FailedFetches
 from yakt.node.snapshots import InThread, Snapshots
 from yakt.storage import format as fmt
-from yakt.storage.damage import DAMAGE_ERRNOS, FileDamage
+from yakt.storage.damage import FileDamage, describe_error
 from yakt.storage.disk import FileStatus
 from yakt.storage.scan import HEADER_SIZE
 from yakt.storage.scrub.check import ExpectedFile, begin_check, check_status
@@ -46,14 +47,17 @@ SETTLE_S = 0.25
 """The pause after a roll, in which the segment's last records normally commit, so that one snapshot is enough. Also the
 pause after a snapshot, in which followers and brokers fetch past its end, so that they need not download it."""
 RETRY_S = 1.0
+RETRIED_FILES_MAX = 8
+"""How many unreadable files are read again every RETRY_S. The next pass finds the others again."""
 STOP_S = 10.0
 """How long a repair may delay a controlled shutdown."""
 
 FOUND = "a file is damaged"
 REPAIRED = "a damaged file was repaired from memory: check the disk"
-_DISPLACED = (
-    "is no longer the file that this node has locked, so the data directory was moved, deleted or unmounted, and "
-    "nothing is repaired: put the directory back; if only this file was deleted, restart the node"
+UNREADABLE = "a file cannot be read"
+_BACK_UP = (
+    "The node may not start again, so before any restart, save its metadata with "
+    "yakt snapshot save FILE --server HOST:PORT (add --local if there is no leader)"
 )
 _T = TypeVar("_T")
 
@@ -71,15 +75,20 @@ class Scrubber:
         self._snapshots, self._in_thread = snapshots, in_thread
         self._wanted = trio.Event()
         self._repairing = trio.Lock()
-        self._is_displaced = False
+        self._displacement: str | None = None
+        """Why the path of the data directory must not be used."""
+        self._write_obstacle: str | None = None
+        """Why the last attempt to repair could not create any file."""
+        self._failed_fetches = FailedFetches(snapshots.driver)
         self._bytes_since_pause = 0
         self._obstacle: str | None = None
         """Why the last attempt to repair has not finished."""
         self._repaired: list[FileDamage] = []
         """The repairs that are not logged yet."""
-        self._log_limiter = LogLimiter()
         self._damage.on_found, self._damage.on_repaired = self._on_found, self._on_repaired
         snapshots.is_urgent = lambda: bool(self._damage.unrepaired)
+        snapshots.is_disk_failing = self._needs_operator
+        snapshots.why_not_writable = lambda: self._displacement or self._write_obstacle
         for damage in self._damage.unrepaired.values():
             self._on_found(damage)
 
@@ -89,18 +98,33 @@ class Scrubber:
         return self._damage.repairs
 
     def troubles(self) -> list[Reason]:
-        """The reason for HEALTH, while damage is not repaired."""
-        path, damaged = self._files.system.path, list(self._damage.unrepaired.values())
-        if self._is_displaced:
-            return [Reason(ReasonCode.LOG_DAMAGED, f"{path(fmt.LOCK)} {_DISPLACED}")]
-        if not damaged:
-            return []
-        first, more = damaged[0], f", and {len(damaged)} files are damaged in all" if len(damaged) > 1 else ""
-        text = (
-            f"{path(first.name)} is damaged at byte {first.position} ({first.reason}){more}; keep this node running, "
-            f"because it repairs the damage from its memory{f'; {self._obstacle}' if self._obstacle else ''}"
-        )
-        return [Reason(ReasonCode.LOG_DAMAGED, text)]
+        """The reasons for HEALTH, while damage is not repaired or a file stays unreadable."""
+        path = self._files.system.path
+        if self._displacement is not None:
+            text = f"nothing in {path('')} is checked or repaired, because {self._displacement}. {_BACK_UP}"
+            return [Reason(ReasonCode.LOG_DAMAGED, text)]
+        reasons = []
+        if damaged := list(self._damage.unrepaired.values()):
+            first = damaged[0]
+            more = f", and {len(damaged)} files are damaged in all" if len(damaged) > 1 else ""
+            obstacle = f"; {self._obstacle}" if self._obstacle else ""
+            text = (
+                f"{path(first.name)} is damaged at byte {first.position} ({first.reason}){more}; keep this node "
+                f"running, because it repairs the damage from its memory{obstacle}. {_BACK_UP}"
+            )
+            reasons.append(Reason(ReasonCode.LOG_DAMAGED, text))
+        if unreadable := self._damage.unreadable.lasting():
+            text = (
+                f"{path(unreadable[0].name)} cannot be read: {unreadable[0].reason}. A follower or broker that needs "
+                "it cannot catch up while this node leads: check the file's permissions, the limits of the process "
+                f"and the kernel log. {_BACK_UP}"
+            )
+            reasons.append(Reason(ReasonCode.FILE_UNREADABLE, text))
+        return reasons
+
+    def _needs_operator(self) -> bool:
+        """Whether the disk has a fault that no running repair is about to remove."""
+        return bool(self._displacement or self._obstacle or self._damage.unreadable.lasting())
 
     async def run(self) -> None:
         """Check and repair until cancelled."""
@@ -108,6 +132,7 @@ class Scrubber:
             start_supervised(nursery, "scrubbing", self._keep_scrubbing)
             start_supervised(nursery, "watching the files", self._keep_watching)
             start_supervised(nursery, "repairing", self._keep_repairing)
+            start_supervised(nursery, "retrying reads", self._keep_retrying)
 
     async def repair_before_stopping(self) -> None:
         """Look for missing files once more, and repair all known damage while the image still exists."""
@@ -144,7 +169,7 @@ class Scrubber:
         """Read all files once, at BYTES_PER_S."""
         self._bytes_since_pause = 0
         for name in self._files.names():
-            if name not in self._damage.unrepaired and not self._is_displaced:
+            if name not in self._damage.unrepaired and self._displacement is None:
                 await self._check_contents(name, is_paced=True)
 
     async def check_statuses(self, names: Sequence[str]) -> None:
@@ -156,10 +181,8 @@ class Scrubber:
             if is_unchanged or (after := self._if_same_version(before)) is None:
                 continue
             if isinstance(status, OSError):
-                damage = self._damage_of(status, before.name, before.damage)
-            else:
-                damage = check_status(before, after, *status)
-            if damage is not None:
+                self._damage.report_error(status, before.damage(describe_error(status)))
+            elif (damage := check_status(before, after, *status)) is not None:
                 self._damage.report(damage)
 
     async def _check_contents(self, name: str, *, is_paced: bool, limit: int = sys.maxsize) -> bool:
@@ -173,9 +196,8 @@ class Scrubber:
             if data is None or (now := self._if_same_version(file)) is None:
                 return False
             if isinstance(data, OSError):
-                if (damage := self._damage_of(data, name, check.damage)) is None:
-                    return False
-                break
+                self._damage.report_error(data, replace(check.damage(describe_error(data)), position=position))
+                return False
             if isinstance(file.contents, bytes) and now.contents != file.contents:
                 return False  # The node has overwritten the file in place during the read.
             for start in range(0, len(data), PIECE_BYTES):
@@ -217,35 +239,64 @@ class Scrubber:
         now = self._files.expected(before.name)
         return now if now is not None and now.version is before.version else None
 
-    def _damage_of(self, error: OSError, name: str, describe: Callable[[str], FileDamage]) -> FileDamage | None:
-        if error.errno in DAMAGE_ERRNOS:
-            return describe(DAMAGE_ERRNOS[error.errno])
-        now, path = Instant(trio.current_time()), self._files.system.path(name)
-        text = "a file cannot be checked for damage"
-        self._log_limiter.log(logger.warning, "check", now, text, file=path, reason=error.strerror)
-        return None
-
     async def _in_own_directory(self, work: Callable[[], _T]) -> _T | None:
         """Run `work` in a thread. Returns None unless the directory was this node's own both before and after it."""
         results: list[_T] = []
+        displacement: str | None = None
 
         def run() -> None:
-            if not self._files.system.has_lost_lock(fmt.LOCK):
-                result = work()
-                if not self._files.system.has_lost_lock(fmt.LOCK):
-                    results.append(result)
+            nonlocal displacement
+            displacement = self._files.system.keep_lock()
+            if displacement is None:
+                results.append(work())
+                displacement = self._files.system.keep_lock()
 
         await self._in_thread(run)
-        if not results and not self._is_displaced:
-            logger.warning(f"{fmt.LOCK} {_DISPLACED}", directory=self._files.system.path(""))
-        self._is_displaced = not results
-        return results[0] if results else None
+        if displacement not in (None, self._displacement):
+            logger.warning("no file is checked or repaired", directory=self._files.system.path(""), reason=displacement)
+        self._displacement = displacement
+        return results[0] if displacement is None else None
 
     def _on_found(self, damage: FileDamage) -> None:
         offset = {} if damage.offset is None else {"offset": damage.offset}
         path = self._files.system.path(damage.name)
         logger.warning(FOUND, file=path, byte=damage.position, **offset, reason=damage.reason)
         self._wanted.set()
+
+    # --- reads that keep failing ---
+
+    async def _keep_retrying(self) -> None:
+        while True:
+            await trio.sleep(RETRY_S)
+            await self._retry_reads()
+            await self._hand_over_if_due()
+
+    async def _retry_reads(self) -> None:
+        unreadable = self._damage.unreadable
+        for failure in list(unreadable.failures.values())[:RETRIED_FILES_MAX]:
+            await self._retry_read(failure)
+        was_lasting = bool(unreadable.lasting())
+        unreadable.end_round()
+        if not was_lasting and (lasting := unreadable.lasting()):
+            logger.warning(UNREADABLE, file=self._files.system.path(lasting[0].name), reason=lasting[0].reason)
+
+    async def _retry_read(self, failure: FileDamage) -> None:
+        await self.check_statuses([failure.name])
+        if (file := self._files.expected(failure.name)) is None:
+            return
+        position = failure.position - failure.position % READ_BYTES
+        result = await self._in_own_directory(partial(self._read, file.name, position, READ_BYTES))
+        if isinstance(result, OSError) and self._if_same_version(file) is not None:
+            self._damage.report_error(result, replace(failure, reason=describe_error(result)))
+
+    async def _hand_over_if_due(self) -> None:
+        self._failed_fetches.end_round()
+        if not (self._failed_fetches.is_handover_due and self._needs_operator()):
+            return
+        # An election ends each node that cannot store its vote, and all nodes may have the same wrong permissions.
+        obstacle = await self._in_own_directory(self._files.why_not_writable)
+        if obstacle is None and self._displacement is None:
+            self._failed_fetches.hand_over()
 
     # --- repairing ---
 
@@ -275,6 +326,8 @@ class Scrubber:
             if obstacle is not None and self._obstacle is None:
                 logger.warning("damage cannot be repaired yet", reason=obstacle)
             self._obstacle = obstacle
+            if obstacle is None:
+                self._write_obstacle = None
             repaired, self._repaired = self._repaired, []
             for damage in repaired:
                 path = self._files.system.path(damage.name)
@@ -304,16 +357,22 @@ class Scrubber:
                     old_names.remove(name)
                     return None
                 return f"the snapshot {self._files.system.path(name)} could not be verified"
-        size = self._snapshot_size_estimate() if isinstance(step, WriteSnapshot) else 0
-        obstacle = await self._in_own_directory(partial(self._files.why_not_writable, size))
-        if self._is_displaced:
-            return "the data directory is not in its place"
+        obstacle = await self._why_not_possible(step)
         if obstacle is None and step == self._next_step():
             try:
                 await self._carry_out(step)
             except (RefusedError, ReadError) as exc:
                 return f"no snapshot can be written: {exc}"
         return obstacle
+
+    async def _why_not_possible(self, step: Step) -> str | None:
+        """Why the step would fail, and thereby end the node."""
+        size = self._snapshot_size_estimate() if isinstance(step, WriteSnapshot) else 0
+        names = [] if isinstance(step, Roll) else list(self._damage.unrepaired)
+        files = self._files
+        obstacle = await self._in_own_directory(lambda: files.why_no_room(size) or files.why_not_removable(names))
+        self._write_obstacle = await self._in_own_directory(files.why_not_writable)
+        return self._displacement or self._write_obstacle or obstacle
 
     def _snapshot_size_estimate(self) -> int:
         """A generous estimate, because a disk that fills up during the snapshot would end the node."""

@@ -66,6 +66,20 @@ class OwnStore(ServiceStore, Protocol):
     def save_recovery_point(self) -> None: ...
 
 
+class SnapshotInMemory:
+    """A snapshot that is not written to a failing disk. A backup reads it as it would read one from the store."""
+
+    def __init__(self, snapshot_id: OffsetAndEpoch) -> None:
+        self.id = snapshot_id
+        self.data = bytearray()
+
+    def snapshot_size(self, snapshot_id: OffsetAndEpoch) -> int:
+        return len(self.data)
+
+    def read_snapshot(self, snapshot_id: OffsetAndEpoch, position: int, max_bytes: int) -> bytes:
+        return bytes(self.data[position : position + max_bytes])
+
+
 class SnapshotsOnRequest:
     """Writes snapshots of the present state, one at a time. `in_thread` runs what waits for the disk."""
 
@@ -77,6 +91,10 @@ class SnapshotsOnRequest:
         self.in_thread = in_thread
         self.is_urgent: Callable[[], bool] = lambda: False
         """Whether a repair is waiting. A snapshot is then written without the rests of background work."""
+        self.is_disk_failing: Callable[[], bool] = lambda: False
+        """If so, `request` keeps its snapshot in memory. A failed write would end the node just when somebody tries to
+        save what may be the only copy of the metadata."""
+        self._in_memory: SnapshotInMemory | None = None
         self._present = present
         self._counts: dict[OffsetAndEpoch, int] = {}
         self._turn = trio.Lock()
@@ -93,8 +111,9 @@ class SnapshotsOnRequest:
         Returns its row, in which the size and the number of records are null until the file is written. Raises
         RefusedError.
         """
-        snapshot_id = self._next_id()
-        size = self.store.snapshot_size(snapshot_id) if self._has(snapshot_id) else None
+        uses_disk = not self.is_disk_failing()
+        snapshot_id = self._next_id() if uses_disk else self.applied_id()
+        size = self.store.snapshot_size(snapshot_id) if uses_disk and self._has(snapshot_id) else None
         if size is None and snapshot_id not in self._promised:
             if len(self._promised) >= PROMISED_MAX:
                 raise RefusedError(
@@ -103,6 +122,10 @@ class SnapshotsOnRequest:
             self._promised[snapshot_id] = self._present.image.pin()
             self._wanted.set()
         return snapshot_row(snapshot_id, size, None if size is None else self._counts.get(snapshot_id))
+
+    def holder_of(self, snapshot_id: OffsetAndEpoch) -> ServiceStore | SnapshotInMemory:
+        """Where SNAPSHOT READ finds a snapshot."""
+        return self._in_memory if self._in_memory is not None and self._in_memory.id == snapshot_id else self.store
 
     async def wait_written(self, snapshot_id: OffsetAndEpoch) -> None:
         """Return when the snapshot is written, if `request` has promised it; at once for any other."""
@@ -130,7 +153,9 @@ class SnapshotsOnRequest:
         while self._promised:
             snapshot_id, pinned = next(iter(self._promised.items()))
             async with self._turn:
-                if not self._has(snapshot_id):  # `take` may have written it meanwhile
+                if self.is_disk_failing():
+                    await self._keep_in_memory(snapshot_id, pinned)
+                elif not self._has(snapshot_id):  # `take` may have written it meanwhile
                     await self._write(snapshot_id, pinned)
             self._promised.pop(snapshot_id).close()
             self._kept_promise.set()
@@ -188,16 +213,25 @@ class SnapshotsOnRequest:
         """The mark of an epoch (see `yakt.batch.SnapshotHeader`). Only a replica knows it; other views write 0."""
         return 0
 
+    async def _encode(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage, write: Callable[[bytes], None]) -> None:
+        encoder = SnapshotEncoder(snapshot_id.epoch, pinned.timestamp_ms)
+        write(encoder.header(*pinned.quorum_records, mark=self._mark_of(snapshot_id.epoch)))
+        for group in snapshot.values_of(pinned):
+            write(encoder.data(group))
+            await budget.wait(budget.BULK if self.is_urgent() else budget.BACKGROUND)
+        write(encoder.footer())
+
+    async def _keep_in_memory(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
+        kept = SnapshotInMemory(snapshot_id)
+        await self._encode(snapshot_id, pinned, kept.data.extend)
+        self._in_memory = kept
+        logger.warning("a snapshot is kept only in memory, because the disk is failing", offset=snapshot_id.offset)
+
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
         started = trio.current_time()
         writer = self.store.begin_snapshot(snapshot_id)
         try:
-            encoder = SnapshotEncoder(snapshot_id.epoch, pinned.timestamp_ms)
-            writer.write(encoder.header(*pinned.quorum_records, mark=self._mark_of(snapshot_id.epoch)))
-            for group in snapshot.values_of(pinned):
-                writer.write(encoder.data(group))
-                await budget.wait(budget.BULK if self.is_urgent() else budget.BACKGROUND)
-            writer.write(encoder.footer())
+            await self._encode(snapshot_id, pinned, writer.write)
             await self.in_thread(writer.sync)
             taken = writer.finish()
         except BaseException:
@@ -235,6 +269,8 @@ class Snapshots(SnapshotsOnRequest):
         """Returns the size of the file system and what is free, if that is known."""
         self.on_rewritten: Callable[[], None] = lambda: None
         """Called when a damaged snapshot was replaced. Its bytes may differ if another program had written it."""
+        self.why_not_writable: Callable[[], str | None] = lambda: None
+        """Returns why writing a file would fail, and end the node, if the scrubber has found that."""
         self._is_postponed = False
         self._trim_at = 0.0
         environment, newest = self.driver.environment, self.store.newest_snapshot
@@ -258,9 +294,11 @@ class Snapshots(SnapshotsOnRequest):
                 await self._wanted.wait()
             self._wanted = trio.Event()
             self.store.save_recovery_point()
+            if not self.is_disk_failing():
+                self._in_memory = None
             if self._promised:
                 await self._write_promised()
-            elif self._is_due() and self._has_room():
+            elif self._is_due() and self._has_room() and not self.why_not_writable():
                 await self.take()
             if trio.current_time() >= self._trim_at:
                 self._trim_at = trio.current_time() + CLEAN_S
@@ -282,8 +320,10 @@ class Snapshots(SnapshotsOnRequest):
         return (self.driver.environment.now() - self._last_at) * 1000 >= self.settings.snapshot_interval_ms
 
     def _next_id(self) -> OffsetAndEpoch:
-        """Also refuse if the disk is too full, so that a snapshot for a backup cannot stop the node."""
+        """Also refuse if the disk is full or unwritable, so that a snapshot for a backup cannot stop the node."""
         snapshot_id = super()._next_id()
+        if not self._has(snapshot_id) and (obstacle := self.why_not_writable()):
+            raise RefusedError("CONFLICT", f"this node cannot write a snapshot, because {obstacle}", hint="HEALTH")
         if not self._has(snapshot_id) and not self._has_room():
             message = "the disk of this node has no room for another snapshot: free some space, or use another node"
             raise RefusedError("CONFLICT", message, hint="HEALTH")
@@ -349,7 +389,7 @@ def parse_snapshot_id(name: str) -> OffsetAndEpoch:
     return snapshot_id
 
 
-def read_part(store: ServiceStore, snapshot_id: OffsetAndEpoch, start: int) -> Answer:
+def read_part(store: ServiceStore | SnapshotInMemory, snapshot_id: OffsetAndEpoch, start: int) -> Answer:
     """SNAPSHOT READ: up to PART_SIZE bytes of the file of a snapshot. Raises RefusedError.
 
     A client downloads a snapshot in the same way as another node does. A snapshot that is deleted during a download

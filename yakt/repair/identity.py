@@ -1,6 +1,5 @@
 """The files that say who a node is and what it has promised. A repair needs them intact, and never replaces them."""
 
-import errno
 from collections.abc import Mapping
 
 import attrs
@@ -11,6 +10,7 @@ from yakt.raft.messages import PeerState
 from yakt.repair.own_outline import is_vote_lost
 from yakt.repair.remains import Remains
 from yakt.storage import format as fmt
+from yakt.storage.damage import DISK_ERRNOS
 from yakt.storage.directory import parsed
 from yakt.storage.disk import FailStopDisk, FileSystem
 
@@ -58,7 +58,7 @@ class StoredIdentity:
 def may_be_damage(refusal: StorageError) -> bool:
     """Whether `open_store` may have failed because of damage, and not because of a permission or a full disk."""
     cause = refusal.__cause__
-    return not isinstance(cause, OSError) or cause.errno == errno.EIO
+    return not isinstance(cause, OSError) or cause.errno in DISK_ERRNOS
 
 
 def identity_for_repair(files: FileSystem, cluster_id: str, node_id: NodeId) -> StoredIdentity | None:

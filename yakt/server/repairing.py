@@ -205,7 +205,7 @@ class _DamagedNode:
 
     def _check_directory(self) -> None:
         """End the node if its directory is gone. Whatever has that path now must not be changed."""
-        if self._files.has_lost_lock(fmt.LOCK) or fmt.META_PROPERTIES not in FailStopDisk(self._files).list(""):
+        if fmt.META_PROPERTIES not in FailStopDisk(self._files).list("") or self._files.keep_lock() is not None:
             logger.warning("the data directory was moved away during the repair", path=str(self._config.node.data))
             raise self._advised()
 

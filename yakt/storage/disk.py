@@ -17,7 +17,7 @@ import attrs
 
 from yakt.errors import ReadError, StorageError
 from yakt.storage import format as fmt
-from yakt.storage.damage import DAMAGE_ERRNOS, DamageList, FileDamage
+from yakt.storage.damage import DISK_ERRNOS, DamageList, FileDamage, describe_error, name_error
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
@@ -50,8 +50,8 @@ class FileSystem(Protocol):
 
     def unlock(self) -> None: ...
 
-    def has_lost_lock(self, name: str) -> bool:
-        """Whether `name` is known to be missing, or to be another file than the one that `lock` has locked."""
+    def keep_lock(self) -> str | None:
+        """Take the lock again if its file is gone. Returns None, or why the directory must not be changed."""
 
     def status(self, name: str) -> FileStatus: ...
 
@@ -104,7 +104,7 @@ _ADVICE = {
     errno_codes.EDQUOT: _NO_SPACE,
     errno_codes.EFBIG: "raise the limit for the size of files (ulimit -f), then start the node again",
     errno_codes.EROFS: "mount its file system read-write; the kernel log shows whether an error made it read-only",
-    errno_codes.EIO: "the disk may be failing: check the kernel log (dmesg)",
+    **dict.fromkeys(DISK_ERRNOS, "the disk may be failing: check the kernel log (dmesg)"),
     errno_codes.EACCES: _NO_PERMISSION,
     errno_codes.EPERM: _NO_PERMISSION,
     errno_codes.ENOTDIR: _NO_DIRECTORY,
@@ -209,8 +209,7 @@ class FailStopDisk:
 
     def unreadable(self, operation: str, name: str, position: int, error: OSError) -> ReadError:
         """Report a failed read, and return the exception to raise."""
-        if error.errno in DAMAGE_ERRNOS:
-            self.damage.report(FileDamage(name, DAMAGE_ERRNOS[error.errno], position))
+        self.damage.report_error(error, FileDamage(name, describe_error(error), position))
         fault, advice = self._describe(operation, name, error)
         return ReadError(fault, "" if error.errno == errno_codes.ENOENT else advice)
 
@@ -221,9 +220,8 @@ class FailStopDisk:
         return ReadError(f"{path}: corrupted after the node started, at byte {damage.position}: {damage.reason}")
 
     def _describe(self, operation: str, name: str, error: OSError) -> tuple[str, str]:
-        code = errno_codes.errorcode.get(error.errno or 0, str(error.errno))
         advice = f"; {_ADVICE[error.errno]}" if error.errno in _ADVICE else ""
-        return f"{self.path(name)}: {operation} failed: {error.strerror or error} ({code})", advice
+        return f"{self.path(name)}: {operation} failed: {name_error(error)}", advice
 
     def path(self, name: str) -> str:
         """The full path, for messages."""

@@ -55,8 +55,8 @@ class DryRunFiles:
     def unlock(self) -> None:
         """Do nothing, because a dry run takes no lock."""
 
-    def has_lost_lock(self, name: str) -> bool:
-        return False
+    def keep_lock(self) -> str | None:
+        return None
 
     def status(self, name: str) -> FileStatus:
         contents = self._contents(name)

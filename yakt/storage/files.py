@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from yakt.storage.disk import FileStatus, Space
+from yakt.storage.lock import DirectoryLock
 
 _NOT_CHANGEABLE = (errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS)
 """The errors of a chmod on a file that belongs to another user, or on a file system without permissions."""
@@ -26,35 +27,25 @@ class OsFiles:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        self._lock: int | None = None
+        self._lock: DirectoryLock | None = None
 
     def path(self, name: str) -> str:
         return str(self.root / name)
 
     def lock(self, name: str) -> str | None:
-        """Take an flock, which the kernel releases when the process ends, however it ends."""
-        handle = os.open(self.root / name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        try:
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            holder = os.pread(handle, 64, 0).decode("ascii", "replace").strip()
-            os.close(handle)
-            return f"process {holder}" if holder else "another process"
-        os.ftruncate(handle, 0)
-        os.pwrite(handle, f"{os.getpid()}\n".encode(), 0)
-        self._lock = handle
-        return None
+        lock = DirectoryLock(self.root / name)
+        holder = lock.acquire()
+        if holder is None:
+            self._lock = lock
+        return holder
 
     def unlock(self) -> None:
         if self._lock is not None:
-            os.close(self._lock)
-            self._lock = None
+            self._lock.release()
 
-    def has_lost_lock(self, name: str) -> bool:
-        try:
-            return self._lock is None or self.status(name).identity != self.identity(self._lock)
-        except OSError as exc:
-            return exc.errno in (errno.ENOENT, errno.ENOTDIR)
+    def keep_lock(self) -> str | None:
+        assert self._lock is not None, "the directory was never locked"
+        return self._lock.keep()
 
     def status(self, name: str) -> FileStatus:
         status = os.stat(f"{self.root}/{name}")  # The scrubber calls this often, and joining Paths is slow.
@@ -75,7 +66,7 @@ class OsFiles:
                 try:
                     return _read_directly(handle, position, count)
                 except OSError as exc:
-                    if exc.errno != errno.EINVAL:
+                    if exc.errno not in (errno.EINVAL, errno.EOPNOTSUPP):
                         raise
                 # The file system has no O_DIRECT. Asking it to drop the cached pages is the next best thing.
                 fcntl.fcntl(handle, fcntl.F_SETFL, 0)

@@ -116,6 +116,8 @@ class Driver:
         self.refused_brokers = RefusedBrokers(environment.now)
         self.elections = 0
         """How many times this node saw a new leader."""
+        self.failed_fetches = 0
+        """How many fetches this node has answered with an error, because it could not read its files."""
         self.proposals = Proposals(core, disk, self.take, environment.now)
         self._controllers: dict[int, RegisterControllerRecord] = {}
         """The registration that each node of the quorum last sent, by node id."""
@@ -394,12 +396,14 @@ class Driver:
             try:
                 return replace(message, records=self.disk.read(span.start_offset, span.end_offset, span.max_bytes))
             except ReadError:
+                self.failed_fetches += 1
                 return FetchResponse(message.leader_id, message.epoch, Error.BROKER_NOT_AVAILABLE)
         if type(message) is FetchSnapshotResponse and isinstance(message.data, SnapshotRange):
             piece = message.data
             try:
                 data = self.disk.read_snapshot(piece.snapshot_id, piece.position, piece.max_bytes)
             except ReadError:  # This error restarts the download, so it cannot continue in a rewritten file.
+                self.failed_fetches += 1
                 error = Error.SNAPSHOT_NOT_FOUND
                 return FetchSnapshotResponse(error=error, leader_id=message.leader_id, epoch=message.epoch)
             return replace(message, data=data)

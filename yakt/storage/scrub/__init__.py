@@ -38,6 +38,7 @@ time, with the same order of syncs. None of them moves the end of the log or cha
 deleted after a durable snapshot covers it. So a false alarm costs nothing but history, even if the power fails during
 the repair. After real damage, a power failure leaves either a repaired directory or the damage that it had before.
 
-Nothing is written if `yakt.lock` is no longer the file that this process has locked. The directory was then moved or
-unmounted, and its path may lead to another disk or to another node's files.
+When no repair is possible. Nothing is written while the directory is not the one that this process has locked (see
+`yakt.storage.lock`), or while a write would fail. An error such as EACCES starts no repair, because the file may be
+intact. In all these cases, HEALTH says what to do, and the node serves backups from its memory.
 """

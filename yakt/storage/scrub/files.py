@@ -1,11 +1,13 @@
 """The files of an open store, as the scrubber sees them: what each must contain, and the steps that repair them."""
 
 import os
+from collections.abc import Sequence
 from contextlib import suppress
 from itertools import pairwise
 
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.storage import format as fmt
+from yakt.storage.damage import name_error
 from yakt.storage.disk import FailStopDisk, File
 from yakt.storage.high_watermark import HighWatermarkFile
 from yakt.storage.recovery_point import RecoveryPointFile
@@ -17,7 +19,7 @@ from yakt.storage.snapshots import SnapshotFiles
 
 
 class StoreFiles:
-    """The files that the next start would read. Only `why_not_writable` may be called from another thread."""
+    """The files that the next start would read. Only the `why_…` methods may be called from another thread."""
 
     def __init__(
         self, disk: FailStopDisk, log: SegmentedLog, snapshots: SnapshotFiles, high_watermark: HighWatermarkFile
@@ -79,22 +81,46 @@ class StoreFiles:
             damaged_small_files=[name for name in (*self._disk.small_files, *self._overwritten) if name in damaged],
         )
 
-    def why_not_writable(self, size: int) -> str | None:
-        """Return why a repair could not write `size` bytes now, or None. A missing log directory is created again.
+    def why_no_room(self, size: int) -> str | None:
+        """Return why `size` more bytes would not fit on the disk, or None."""
+        try:
+            space = self.system.space()
+        except OSError as exc:
+            return f"the free space is unknown: {name_error(exc)}"
+        needed = size + FREE_BYTES_MIN
+        if space.total_bytes and space.free_bytes < needed:
+            return f"the repair needs {needed} bytes, and {space.free_bytes} are free: free some space"
+        return None
+
+    def why_not_writable(self) -> str | None:
+        """Return why no small file could be written now, or None. A missing log directory is created again.
 
         A failed write ends the node, and with it the only intact copy. So this method tries first, without
         `FailStopDisk`.
         """
+        if obstacle := self.why_no_room(0):
+            return obstacle
         try:
-            space, needed = self.system.space(), size + FREE_BYTES_MIN
-            if space.total_bytes and space.free_bytes < needed:
-                return f"the repair needs {needed} bytes, and {space.free_bytes} are free: free some space"
             self.system.make_directory(fmt.LOG_DIRECTORY)
             for name in (fmt.LOCK + fmt.TEMPORARY, f"{fmt.LOG_DIRECTORY}/repair{fmt.TEMPORARY}"):
                 self.system.close(self.system.open(name, True))
-                self.system.unlink(name)
+                with suppress(FileNotFoundError):  # Another thread may be trying the same.
+                    self.system.unlink(name)
         except OSError as exc:
             return f"no file can be created in the data directory ({os.strerror(exc.errno or 0)}): make it writable"
+        return None
+
+    def why_not_removable(self, names: Sequence[str]) -> str | None:
+        """Return why a repair could not delete or replace these files, or None.
+
+        A file system that cannot read a file's inode cannot remove the file either, and that failure ends the node.
+        """
+        for name in names:
+            try:
+                with suppress(FileNotFoundError):
+                    self.system.status(name)
+            except OSError as exc:
+                return f"{self.system.path(name)} cannot be removed: {name_error(exc)}; the file system needs a check"
         return None
 
     def roll(self) -> None:
