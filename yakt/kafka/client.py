@@ -79,6 +79,10 @@ class KafkaRefusalError(KafkaError):
     """A KafkaError that persists until somebody changes a setting, so that retrying does not help."""
 
 
+class UnsupportedError(KafkaRefusalError):
+    """The other side offers no version of an API that this client can send."""
+
+
 class Connection:
     """A connection to Kafka, created by `connect` or `open_connection`. After an error or a cancellation it cannot be
     used again.
@@ -117,8 +121,9 @@ class Connection:
         """The response, in the newest version that both sides know. Raises KafkaError."""
         assert api in self.settings.sendable, f"{self.settings.client_id} never sends {api.name}"
         if not self.offers(api):
-            raise KafkaRefusalError(
-                f"{self.address} offers no known version of {api.name}: Kafka 3.3 or later is needed"
+            raise UnsupportedError(
+                f"{self.address} does not offer {api.name} in version {api.min_version} or later, which this command "
+                "needs: docs/beside-kafka.md lists the supported releases of Kafka"
             )
         if self.settings.user is not None and trio.current_time() >= self._log_in_at:
             await self._log_in(self.settings.user)

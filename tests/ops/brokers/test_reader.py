@@ -149,7 +149,7 @@ async def test_a_failed_disk_is_told_from_a_replaced_one(cluster, code, words):
 async def test_nothing_is_taken_from_a_broker_that_is_stale_or_fails_midway(cluster, monkeypatch, fault):
     def alter(address, api, response):
         if address == cluster.address(11):
-            if fault == "fails" and api is apis.DESCRIBE_CLUSTER:
+            if fault == "fails" and api.name == "DescribeCluster":
                 raise KafkaError("lost")
             if fault == "is stale" and api is apis.API_VERSIONS:
                 return replace(response, finalized_features_epoch=0)

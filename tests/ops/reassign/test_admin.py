@@ -84,7 +84,8 @@ async def test_the_preferred_leader_is_elected_and_may_lead_already(cluster: Kaf
     cluster.create_topic("elected", assignment=[[11, 12], [11, 12]])
     async with admin_of(cluster) as admin:
         assert await admin.alter_reassignments({("elected", 0): (12, 11)}) == {}
-        assert await admin.elect_preferred([("elected", 0), ("elected", 1)]) == {}
+        failures = await admin.elect_preferred([("elected", 0), ("elected", 1)])
+        assert {name: one.name for name, one in failures.items()} == {("elected", 1): "ELECTION_NOT_NEEDED"}
     cluster.partition("elected", until=lambda state: state.leader == 12)
 
 

@@ -28,7 +28,7 @@ from yakt.kafka.messages import cluster, configs, replicas, topics
 from yakt.metadata.printable import printable
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.metadata.topic_names import METADATA_TOPIC
-from yakt.ops.brokers.broker_links import METADATA, BrokerLinks
+from yakt.ops.brokers.broker_links import DESCRIBE_CLUSTER, METADATA, BrokerLinks
 from yakt.ops.brokers.broker_links import ContactLost as ContactLost
 from yakt.ops.brokers.broker_links import Unreachable as Unreachable
 from yakt.ops.brokers.model import Broker, Replicas
@@ -187,8 +187,8 @@ class Admin:
     async def registered_brokers(self) -> dict[int, Broker]:
         """The brokers, without their cordons. Only Kafka 4.0 and later list the fenced ones too."""
         request = cluster.DescribeClusterRequest(include_fenced_brokers=True)
-        response: cluster.DescribeClusterResponse = await self._ask(apis.DESCRIBE_CLUSTER, request)
-        self.has_listed_fenced = self._links.last_version_of(apis.DESCRIBE_CLUSTER) >= FENCED_BROKERS_SINCE
+        response: cluster.DescribeClusterResponse = await self._ask(DESCRIBE_CLUSTER, request)
+        self.has_listed_fenced = self._links.last_version_of(DESCRIBE_CLUSTER) >= FENCED_BROKERS_SINCE
         return {one.broker_id: Broker(one.broker_id, one.rack or None, one.is_fenced) for one in response.brokers}
 
     async def list_reassignments(self) -> dict[PartitionName, Reassignment]:
@@ -227,7 +227,11 @@ class Admin:
         return failures
 
     async def elect_preferred(self, partitions: Iterable[PartitionName]) -> dict[PartitionName, Failure]:
-        """Make the first replica the leader. Returns the partitions for which it does not lead afterwards."""
+        """Make the first replica the leader. Returns the partitions for which no leader was elected.
+
+        ELECTION_NOT_NEEDED means that there is nothing to wait for: either that replica leads already, or its broker is
+        demoted, and YAKt's controller keeps leaderships away from it.
+        """
         failures = {}
         for chunk in chunks(list(partitions), PARTITIONS_MAX):
             asked = tuple(topics.ElectLeadersTopicPartitions(*one) for one in by_topic(chunk))
@@ -235,7 +239,7 @@ class Admin:
             response: topics.ElectLeadersResponse = await self._ask(apis.ELECT_LEADERS, request)
             for topic in response.replica_election_results:
                 for one in topic.partition_result:
-                    if one.error_code not in (ErrorCode.NONE, ErrorCode.ELECTION_NOT_NEEDED):
+                    if one.error_code:
                         failures[topic.topic, one.partition_id] = _failure(one)
         return failures
 
@@ -376,6 +380,11 @@ class Admin:
         return found
 
 
+def not_needed(failures: Mapping[PartitionName, Failure]) -> set[PartitionName]:
+    """The partitions for which `Admin.elect_preferred` has returned ELECTION_NOT_NEEDED."""
+    return {name for name, failure in failures.items() if failure.code == ErrorCode.ELECTION_NOT_NEEDED}
+
+
 async def for_each_broker(ids: Iterable[int], work: Callable[[int], Awaitable[_T]]) -> dict[int, _T]:
     """Do `work` for all brokers concurrently, so that several unresponsive brokers cost only one timeout."""
     results: dict[int, _T] = {}
@@ -400,6 +409,7 @@ def chunks(items: Sequence[_T], size: int) -> Iterator[tuple[_T, ...]]:
 
 
 def by_topic(partitions: Iterable[PartitionName]) -> list[tuple[str, tuple[int, ...]]]:
+    """Each topic with its partition numbers, as requests list them."""
     numbers = defaultdict(list)
     for name, number in partitions:
         numbers[name].append(number)

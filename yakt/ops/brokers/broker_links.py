@@ -10,7 +10,14 @@ from yakt.client.exit_status import NOT_REACHED, UNKNOWN
 from yakt.errors import YaktError
 from yakt.kafka import apis
 from yakt.kafka.apis import Api
-from yakt.kafka.client import ClientSettings, Connection, KafkaError, KafkaRefusalError, open_connection
+from yakt.kafka.client import (
+    ClientSettings,
+    Connection,
+    KafkaError,
+    KafkaRefusalError,
+    UnsupportedError,
+    open_connection,
+)
 from yakt.kafka.messages.replicas import MetadataRequest, MetadataResponse
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
@@ -19,10 +26,12 @@ LIST_OFFSETS = attrs.evolve(apis.LIST_OFFSETS, min_version=7, max_version=7)
 """The first version that finds the record with the highest timestamp (KIP-734)."""
 FETCH = attrs.evolve(apis.FETCH, min_version=12, max_version=12)
 """The only version that has both the names of topics and the check for a diverged log."""
+DESCRIBE_CLUSTER = attrs.evolve(apis.DESCRIBE_CLUSTER, min_version=0)
+"""Brokers before Kafka 3.7 have only version 0, which controllers do not offer."""
 SENDABLE = (
     *apis.BEFORE_LOGIN,
     attrs.evolve(apis.METADATA, min_version=4),  # Earlier versions cannot forbid the creation of topics.
-    apis.DESCRIBE_CLUSTER,
+    DESCRIBE_CLUSTER,
     apis.DESCRIBE_QUORUM,
     apis.DESCRIBE_TOPIC_PARTITIONS,
     apis.DESCRIBE_LOG_DIRS,
@@ -126,17 +135,23 @@ class BrokerLinks:
         """The response of the first broker that can answer. The request must be safe to repeat. Raises ContactLost.
 
         `trouble_of` says why a response is of no use yet, for example because the controller is being elected.
+        Raises UnsupportedError at once if the API is unknown to all brokers that can be reached.
         """
         reasons: dict[Address, str] = {}
         pause_s = PAUSE_MIN_S
         deadline = trio.current_time() + self._patience_s
         while True:
+            unsupported: UnsupportedError | None = None
+            is_offered = False
             for address in self.addresses:
                 try:
                     response = await self.ask_at(address, api, request)
                 except KafkaError as exc:
                     reasons[address] = str(exc)
+                    if isinstance(exc, UnsupportedError):
+                        unsupported = exc
                 else:
+                    is_offered = True
                     if (trouble := trouble_of(response)) is None:
                         self._current = address
                         return response
@@ -146,6 +161,8 @@ class BrokerLinks:
                         f"no broker has answered {api.name} for {self._patience_s:g} s: "
                         f"{some_reasons([*reasons.values()])}"
                     )
+            if unsupported is not None and not is_offered:
+                raise unsupported
             await trio.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 

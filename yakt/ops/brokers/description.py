@@ -30,6 +30,11 @@ from yakt.queries.quorum_outlook import Outlook, Reports, survey
 
 Eligible: TypeAlias = dict[tuple[str, int], tuple[tuple[int, ...], tuple[int, ...]]]
 """The ELR and the last known ELR of the partitions that have either."""
+REPLICA_LAG = "replica.lag.time.max.ms"
+CONFLUENT_METADATA_VERSION = "confluent.metadata.version"
+"""Confluent Server reports this feature instead of metadata.version, with levels of its own. A verdict uses the level
+only to rule out older ways to complete a reassignment. Without one, `what_if.completions_of` assumes the worst way.
+"""
 BATCH_RECORDS = 1000
 OFFLINE_DIRECTORY = Uuid(b"offline log dir.")
 """The id for a failed log directory. No broker registers it, which is how the log represents that failure. The
@@ -79,11 +84,24 @@ class Description(msgspec.Struct, frozen=True, kw_only=True):
     topic_configs: Mapping[str, Mapping[str, str]] = {}
     """The configs that are set on each topic itself."""
     broker_configs: Mapping[int, Mapping[str, EffectiveConfig]] = {}
+    replication_configs: Mapping[int, Mapping[str, str]] = {}
+    """Each broker's replica.lag.time.max.ms and throttle rates, as far as it reports them."""
     refilling: frozenset[int] = frozenset()
     """The live brokers that have offline replicas although none of their log directories has failed."""
     may_alter: bool = True
     """Whether the user has the permission Alter on the cluster, which leader elections need."""
     doubts: Sequence[Doubt] = ()
+
+    @property
+    def caveats(self) -> list[str]:
+        """Warnings that, unlike doubts, change no verdict."""
+        text = "YAKt is untested with Confluent Server, and assumes that it follows the rules of Apache Kafka"
+        return [text] if CONFLUENT_METADATA_VERSION in self.features else []
+
+    @property
+    def has_topic_ids(self) -> bool:
+        """False for older clusters in ZooKeeper mode, whose topics get placeholders in the image."""
+        return all(topic.topic_id != ZERO_UUID for topic in self.topics)
 
 
 class DescribedCluster:
@@ -142,8 +160,10 @@ def records_of(description: Description) -> Iterator[r.Record]:
         )
     yield from _broker_configs(description)
     live = {broker_id for broker_id, broker in description.brokers.items() if not broker.is_fenced}
-    for topic in description.topics:
+    for number, topic in enumerate(description.topics):
         name = topic.name or ""
+        if topic.topic_id == ZERO_UUID:
+            topic = msgspec.structs.replace(topic, topic_id=Uuid(b"no id %010d" % number))
         yield r.TopicRecord(name, topic.topic_id)
         for key, value in description.topic_configs.get(name, {}).items():
             yield r.ConfigRecord(TOPIC_CONFIG, name, key, value)

@@ -17,7 +17,7 @@ import trio
 from yakt import __version__
 from yakt.kafka import apis
 from yakt.kafka.apis import Api
-from yakt.kafka.client import KafkaError, KafkaRefusalError
+from yakt.kafka.client import KafkaError, KafkaRefusalError, UnsupportedError
 from yakt.kafka.messages import cluster
 from yakt.kafka.messages.connections import ApiVersionsRequest, ApiVersionsResponse
 from yakt.net.address import Address
@@ -33,6 +33,11 @@ SEARCH_S = 15.0
 TRIES_MAX = 3
 """How many brokers may answer without being current before the search gives up."""
 PERMISSIONS = "the user in --command-config needs Describe and DescribeConfigs on the cluster and on all topics"
+NO_KRAFT = Doubt(
+    "the cluster runs in ZooKeeper mode, or is not Apache Kafka: its brokers describe no KRaft quorum, so their "
+    "metadata may be out of date. WHATIF and yakt roll need KRaft mode",
+    is_lasting=True,
+)
 
 _VERSIONS = ApiVersionsRequest("yakt", __version__)
 
@@ -57,7 +62,7 @@ def check_error(api: Api, code: int) -> None:
     if name.endswith("AUTHORIZATION_FAILED"):
         raise KafkaRefusalError(f"{api.name} is denied ({name}): {PERMISSIONS}")
     if name == "UNSUPPORTED_VERSION":
-        raise KafkaRefusalError(f"{api.name} is not supported: Kafka 3.9 or later is needed, in KRaft mode")
+        raise KafkaRefusalError(f"{api.name} is not supported: see docs/beside-kafka.md for the releases that work")
     raise KafkaError(f"{api.name} has failed with {name}")
 
 
@@ -130,6 +135,8 @@ class Prober:
         quorum, doubt = None, None
         try:
             quorum = await self._quorum(source)
+        except UnsupportedError:
+            doubt = NO_KRAFT
         except KafkaRefusalError as exc:
             doubt = Doubt(str(exc), is_lasting=True)
         except KafkaError:

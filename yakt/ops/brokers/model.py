@@ -7,6 +7,9 @@ PartitionName = tuple[str, int]
 """A topic's name and a partition's number."""
 Replicas = tuple[int, ...]
 """The ids of the brokers of a partition. The first one is the preferred leader."""
+RATE_KEYS = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
+LIST_KEYS = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
+"""The broker configs and the topic configs of a replication throttle."""
 
 
 class Broker(NamedTuple):
@@ -40,3 +43,9 @@ class LogDir(NamedTuple):
 def undescribed(directories: Iterable[LogDir], described_topics: Container[str]) -> list[PartitionName]:
     """The stored replicas whose topics Metadata has left out, as it does with those that the user may not describe."""
     return [name for one in directories for name in one.sizes if name[0] not in described_topics]
+
+
+def some_partitions(names: list[PartitionName]) -> str:
+    """The first few of these partitions, for a message."""
+    shown = ", ".join(f"{topic}:{partition}" for topic, partition in names[:3])
+    return shown if len(names) <= 3 else f"{shown} and {len(names) - 3} more"

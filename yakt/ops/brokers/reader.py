@@ -20,13 +20,14 @@ from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.net.address import Address
 from yakt.ops.brokers.admin import FENCED_BROKERS_SINCE, RESOURCES_MAX, TIMEOUT_MS, chunks, log_dir_of
-from yakt.ops.brokers.broker_links import METADATA, BrokerLinks, ContactLost
-from yakt.ops.brokers.description import Description, Doubt, Eligible
-from yakt.ops.brokers.liveness import PERMISSIONS, Liveness, Prober, ask_briefly, ask_each, check_error
-from yakt.ops.brokers.model import LogDir, undescribed
+from yakt.ops.brokers.broker_links import DESCRIBE_CLUSTER, METADATA, BrokerLinks, ContactLost
+from yakt.ops.brokers.description import CONFLUENT_METADATA_VERSION, REPLICA_LAG, Description, Doubt, Eligible
+from yakt.ops.brokers.liveness import NO_KRAFT, PERMISSIONS, Liveness, Prober, ask_briefly, ask_each, check_error
+from yakt.ops.brokers.model import LIST_KEYS, RATE_KEYS, LogDir, undescribed
 
 ATTEMPTS = 3
 KEYS = (MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION)
+REPLICATION_KEYS = (REPLICA_LAG, *RATE_KEYS)
 AUTHORIZER = "authorizer.class.name"
 _DELETED = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
@@ -51,6 +52,7 @@ class _Reading:
         self._links = links
         self._liveness = liveness
         self._doubts = [*filter(None, [liveness.doubt]), *liveness.silent.values()]
+        self._replication_configs: dict[int, dict[str, str]] = {}
 
     async def run(self) -> Description:
         liveness, features = self._liveness, self._features()
@@ -62,10 +64,15 @@ class _Reading:
         registered = cluster.DescribeClusterResponse()
         with self._refusal_as_doubt():
             request = cluster.DescribeClusterRequest(True, include_fenced_brokers=True)
-            registered = await self._ask(apis.DESCRIBE_CLUSTER, request)
+            registered = await self._ask(DESCRIBE_CLUSTER, request)
         reassignments = await self._reassignments()
-        eligible = await self._eligible(found) if features.get(ELR_VERSION) else {}
-        topic_configs = await self._topic_configs(names)
+        short = [
+            topic.name or ""
+            for topic in found
+            if any(len(one.isr_nodes) < len(one.replica_nodes) for one in topic.partitions)
+        ]
+        eligible = await self._eligible(short) if features.get(ELR_VERSION) else {}
+        topic_configs = await self._topic_configs(names, set(short))
         broker_configs, has_authorizer = await self._broker_configs(
             {broker_id: address for broker_id, address in unfenced.items() if broker_id not in liveness.silent}
         )
@@ -84,6 +91,7 @@ class _Reading:
             eligible=eligible,
             topic_configs=topic_configs,
             broker_configs=broker_configs,
+            replication_configs=self._replication_configs,
             refilling=refilling,
             may_alter=bool(registered.cluster_authorized_operations >> OPERATIONS["ALTER"] & 1),
             doubts=list(dict.fromkeys(self._doubts)),
@@ -110,12 +118,14 @@ class _Reading:
 
     def _features(self) -> dict[str, int]:
         levels = {one.name: one.max_version_level for one in self._liveness.versions.finalized_features}
-        if METADATA_VERSION not in levels:
-            text = f"the brokers report no {METADATA_VERSION}: Kafka 3.9 or later is needed, in KRaft mode"
+        if levels.keys().isdisjoint((METADATA_VERSION, CONFLUENT_METADATA_VERSION)) and NO_KRAFT not in self._doubts:
+            text = f"the brokers report no {METADATA_VERSION}: Apache Kafka 3.3 or later is needed, in KRaft mode"
             self._doubts.append(Doubt(text, is_lasting=True))
         for name, level in levels.items():
-            if level > SUPPORTED.get(name, OFF).most:
-                text = f"{name} is at level {level}, whose rules this release of YAKt does not know: use a newer one"
+            if name != CONFLUENT_METADATA_VERSION and level > SUPPORTED.get(name, OFF).most:
+                is_confluent = name.startswith("confluent.")
+                advice = "this feature of Confluent Server is not supported" if is_confluent else "use a newer one"
+                text = f"{name} is at level {level}, whose rules this release of YAKt does not know: {advice}"
                 self._doubts.append(Doubt(text, is_lasting=True))
         return levels
 
@@ -126,7 +136,7 @@ class _Reading:
         broker = cluster.DescribeClusterBroker
         found = {}
         versions = {one.api_key: one.max_version for one in self._liveness.versions.api_keys}
-        if versions.get(apis.DESCRIBE_CLUSTER.key, 0) < FENCED_BROKERS_SINCE:
+        if versions.get(DESCRIBE_CLUSTER.key, 0) < FENCED_BROKERS_SINCE:
             members = {member for topic in metadata.topics for one in topic.partitions for member in one.replica_nodes}
             found = {member: broker(member, is_fenced=True) for member in members}
         found |= {
@@ -159,13 +169,12 @@ class _Reading:
                 return {(topic.name, one.partition_index): one for topic in response.topics for one in topic.partitions}
         return {}
 
-    async def _eligible(self, found: Sequence[replicas.MetadataResponseTopic]) -> Eligible:
+    async def _eligible(self, short: Sequence[str]) -> Eligible:
         """The eligible leader replicas, which only partitions with replicas outside the ISR can have."""
         api = apis.DESCRIBE_TOPIC_PARTITIONS
         eligible: Eligible = {}
-        short = [one for one in found if any(len(row.isr_nodes) < len(row.replica_nodes) for row in one.partitions)]
         with self._refusal_as_doubt():
-            for names in chunks([topic.name or "" for topic in short], RESOURCES_MAX):
+            for names in chunks(short, RESOURCES_MAX):
                 asked, cursor = tuple(map(replicas.TopicRequest, names)), None
                 while True:
                     page = await self._ask(api, replicas.DescribeTopicPartitionsRequest(asked, cursor=cursor))
@@ -186,10 +195,14 @@ class _Reading:
                     cursor = page.next_cursor
         return eligible
 
-    async def _topic_configs(self, names: Sequence[str]) -> dict[str, dict[str, str]]:
+    async def _topic_configs(self, names: Sequence[str], short: set[str]) -> dict[str, dict[str, str]]:
+        """The values of `KEYS`, and also the throttled replicas of the `short` topics, which are under-replicated."""
         found = {}
         for chunk in chunks(names, RESOURCES_MAX):
-            resources = tuple(configs.DescribeConfigsResource(TOPIC_CONFIG, name, KEYS) for name in chunk)
+            resources = tuple(
+                configs.DescribeConfigsResource(TOPIC_CONFIG, name, KEYS + LIST_KEYS if name in short else KEYS)
+                for name in chunk
+            )
             response = await self._ask(apis.DESCRIBE_CONFIGS, configs.DescribeConfigsRequest(resources))
             if len(response.results) != len(chunk):
                 raise KafkaError("DescribeConfigs has left out some topics")
@@ -207,7 +220,9 @@ class _Reading:
         authorizers: set[str | None] = set()
 
         async def ask(broker_id: int, address: Address) -> None:
-            resource = configs.DescribeConfigsResource(BROKER_CONFIG, str(broker_id), (*KEYS, AUTHORIZER))
+            resource = configs.DescribeConfigsResource(
+                BROKER_CONFIG, str(broker_id), (*KEYS, *REPLICATION_KEYS, AUTHORIZER)
+            )
             request = configs.DescribeConfigsRequest((resource,))
             results = (await ask_briefly(self._links, address, apis.DESCRIBE_CONFIGS, request)).results
             for result in results:
@@ -222,6 +237,7 @@ class _Reading:
                 raise KafkaRefusalError(f"broker {broker_id} does not report its {' and '.join(KEYS)}: use yakt follow")
             authorizers.add(values[AUTHORIZER].value if AUTHORIZER in values else None)
             found[broker_id] = {key: values[key] for key in KEYS}
+            self._replication_configs[broker_id] = {key: values[key].value for key in REPLICATION_KEYS if key in values}
 
         self._doubts += (await ask_each(brokers, ask)).values()
         return dict(sorted(found.items())), authorizers != {""}

@@ -9,12 +9,12 @@ from yakt.client.exit_status import DONE, TROUBLE
 from yakt.errors import RefusedError, YaktError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.answers import Pairs
-from yakt.ops.brokers.admin import Admin, Metadata, Resource
+from yakt.ops.brokers.admin import Admin, Metadata, Resource, not_needed
+from yakt.ops.brokers.model import LIST_KEYS
 from yakt.ops.reassign.executor import refusals
 from yakt.ops.reassign.executor.cancellation import undoing
 from yakt.ops.reassign.executor.cancelling import cancel_moves
 from yakt.ops.reassign.executor.disks import MORE_SPACE, Disks
-from yakt.ops.reassign.executor.ledger import LIST_KEYS
 from yakt.ops.reassign.executor.meter import LogDirs, Meter, partitions_to_measure
 from yakt.ops.reassign.executor.outcome import check_goals, replica_counts
 from yakt.ops.reassign.executor.report import Report
@@ -161,7 +161,8 @@ class Application:
                 schedule.explain(*stall)
             await self._protect_disks(schedule, step.copying, seen)
             await self._start(schedule, await self._choose_disks(schedule, step, seen), seen)
-            await self._admin.elect_preferred(map(name_of, step.elect))  # The next round sees whether it worked.
+            # The next round sees whether the other elections have worked.
+            schedule.accept_leaders(not_needed(await self._admin.elect_preferred(map(name_of, step.elect))))
             with contextlib.suppress(RefusedError):  # A topic outside the plan must not stop the run.
                 await self._stalls.others.measure(self._admin, step.copying, seen)
             self._report.rows(schedule.take_rows())

@@ -24,11 +24,10 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.config_keys import split_list
 from yakt.metadata.rows import BROKER_CONFIG
 from yakt.ops.brokers.admin import Config, ConfigChange, Failure, Operation, PartitionName, Resource
+from yakt.ops.brokers.model import LIST_KEYS, RATE_KEYS
 from yakt.ops.reassign.model import Entry, Replicas, name_of, new_brokers
 from yakt.ops.reassign.plan_format import ListRecord, RateRecord, Throttles
 
-RATE_KEYS = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
-LIST_KEYS = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
 PARTITIONS_MAX = 200
 """The maximum number of partitions of one topic in one change, because a value in a request may have at most 32,767
 bytes.

@@ -6,9 +6,9 @@ from fnmatch import fnmatchcase
 import trio
 
 from yakt.metadata.answers import Pairs, Row
-from yakt.ops.brokers.admin import Admin, Failure, Metadata, PartitionName, PartitionState
-from yakt.ops.brokers.model import undescribed
-from yakt.ops.reassign.executor.refusals import misplaced_replicas, named_replicas, some_partitions
+from yakt.ops.brokers.admin import Admin, Failure, Metadata, PartitionName, PartitionState, not_needed
+from yakt.ops.brokers.model import some_partitions, undescribed
+from yakt.ops.reassign.executor.refusals import misplaced_replicas, named_replicas
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.executor.rounds import ROUND_S
 from yakt.ops.reassign.executor.schedule import SETTLE_S
@@ -36,22 +36,31 @@ async def _check_directories(admin: Admin, plan: Plan, report: Report) -> bool:
 
 
 async def _check_demoted(admin: Admin, plan: Plan, report: Report) -> bool:
-    """Elect the preferred leader wherever a demoted broker leads in its place, and count what is left."""
+    """Elect the preferred leader wherever a demoted broker leads in its place, and count what is left.
+
+    The controller declines that election if it has demoted the preferred leader itself. It gives the same answer if the
+    election has already happened, so the answer counts only once the metadata has had time to catch up.
+    """
     if not plan.demote:
         return True
     deadline = trio.current_time() + SETTLE_S
+    declined: set[PartitionName] = set()
     while True:
         led = _led_by_demoted(plan, await admin.metadata())
         successors = {name: set(one.isr).difference(plan.demote) for name, one in led.items()}
         electable = [name for name, one in led.items() if one.replicas[0] in successors[name]]
         if not electable or trio.current_time() >= deadline:
             break
-        await admin.elect_preferred(electable)
+        declined = not_needed(await admin.elect_preferred(electable))
         await trio.sleep(ROUND_S)
+    also_demoted = {led[name].replicas[0] for name in declined.intersection(electable)}
+    successors = {name: others - also_demoted for name, others in successors.items()}
     for broker in plan.demote:
         own = sorted(name for name, one in led.items() if one.leader == broker)
         if avoidable := [name for name in own if successors[name]]:
             message = f"still leads {some_partitions(avoidable)}, which another replica could lead: create another plan"
+            if also_demoted:
+                message += f" with --demote {','.join(map(str, sorted({*plan.demote, *also_demoted})))}"
         elif own:
             message = f"still leads {some_partitions(own)}, where only demoted brokers are in sync"
         else:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.ops.brokers.admin import Failure, PartitionName, Resource
+from yakt.ops.brokers.model import some_partitions
 from yakt.ops.reassign.executor.ledger import Configs
 from yakt.ops.reassign.executor.meter import LogDirs
 from yakt.ops.reassign.executor.states import Observation
@@ -138,9 +139,3 @@ def check_targets(waiting: Iterable[Entry], log_dirs: LogDirs) -> list[str]:
         if not free or None in free:
             unchecked.append(f"the disk space of broker {broker} could not be checked: it reports none")
     return unchecked
-
-
-def some_partitions(names: list[PartitionName]) -> str:
-    """The first few of these partitions, for a message."""
-    shown = ", ".join(f"{topic}:{partition}" for topic, partition in names[:3])
-    return shown if len(names) <= 3 else f"{shown} and {len(names) - 3} more"

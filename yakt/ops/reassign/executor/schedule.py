@@ -81,6 +81,7 @@ class Schedule:
         self._lanes: OrderedDict[tuple[int, Replicas], deque[Entry]] = OrderedDict()
         self._settling_since: dict[PartitionName, float] = {}
         self._unelected: set[PartitionName] = set()
+        self._accepted: set[PartitionName] = set()
         self._all_moved_at: float | None = None
         self._reasons: dict[PartitionName, str] = {}
         self._rows: list[Row] = []
@@ -170,6 +171,10 @@ class Schedule:
             else:
                 self.skip(entry, f"Kafka has refused it with {failure}")
 
+    def accept_leaders(self, names: Iterable[PartitionName]) -> None:
+        """Stop waiting for the preferred leaders of partitions that the controller says need no election."""
+        self._accepted.update(names)
+
     def skip(self, entry: Entry, reason: str) -> None:
         """Give up an entry that is running or was just observed."""
         self.running.pop(name_of(entry), None)
@@ -231,7 +236,7 @@ class Schedule:
             self.done += 1
             self._without_disk_since.clear()  # The old replicas are about to be deleted.
             self._forget(entry)
-        if partition.leader == preferred or (entry.was and entry.was[0] == preferred):
+        if partition.leader == preferred or name in self._accepted or (entry.was and entry.was[0] == preferred):
             return
         is_alive = preferred in seen.metadata.brokers
         if self._all_moved_at is not None and (not is_alive or now - self._all_moved_at >= ELECTION_S):

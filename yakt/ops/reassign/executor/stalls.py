@@ -9,8 +9,9 @@ an earlier reassignment has left in the lists, which had no effect as long as no
 from collections.abc import Collection, Iterable, Iterator
 
 from yakt.ops.brokers.admin import Failure
+from yakt.ops.brokers.model import LIST_KEYS
 from yakt.ops.reassign.executor.disks import Disks
-from yakt.ops.reassign.executor.ledger import LIST_KEYS, Configs, list_items, lists_of
+from yakt.ops.reassign.executor.ledger import Configs, list_items, lists_of
 from yakt.ops.reassign.executor.meter import Meter
 from yakt.ops.reassign.executor.other_traffic import OtherTraffic
 from yakt.ops.reassign.executor.states import Observation, copying_brokers, obstacle_to_copying

@@ -11,7 +11,8 @@ import trio
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.answers import Row
 from yakt.ops.brokers.admin import Admin, Resource
-from yakt.ops.reassign.executor.ledger import LIST_KEYS, RATE_KEYS, Ledger, empty_lists
+from yakt.ops.brokers.model import LIST_KEYS, RATE_KEYS
+from yakt.ops.reassign.executor.ledger import Ledger, empty_lists
 from yakt.ops.reassign.model import Entry
 from yakt.ops.reassign.plan_file import LockedPlan
 from yakt.ops.reassign.planner.brokers import listed
