@@ -117,7 +117,7 @@ def test_a_roll_waits_for_a_repairing_node_and_a_crashed_broker_and_no_record_is
         Rolls(tmp_path, NODES + BROKERS, *admin.server, "--command-config", str(admin.write_properties())) as rolls,
     ):
         # The active controller fails before the first restart command returns, so the roll cannot overtake the test.
-        rolls.start()
+        rolls.start("--canary", "1")
         assert rolls.until("command")["id"] == 11
         restart(11)
         node = cluster.processes.node(cluster.leader())

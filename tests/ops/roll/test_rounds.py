@@ -53,8 +53,9 @@ def test_a_stuck_follower_is_restarted_although_the_others_cannot_be():
     description = described([[11, 12, 13]], count=3, behind=[13])
     check = Check(description, Rules())
     assert (rounds(description, only="brokers"), check.why_unsettled([11, 12, 13], [])) == ([[13]], None)
-    assert check.why_unsafe([11, 12]) == "without broker 11, orders:0 would be under min ISR"
-    assert check.why_unsettled([11, 12], [13]) == "broker 13 has replicas that are not in sync"
+    lag = "broker 13 has replicas that are not in sync: 1 in all, such as orders:0, which broker 11 leads"
+    assert check.why_unsafe([11, 12]) == f"without broker 11, orders:0 would be under min ISR, because {lag}"
+    assert check.why_unsettled([11, 12], [13]) == lag
 
 
 @pytest.mark.parametrize("fenced", [[], [11], [12]])

@@ -21,7 +21,7 @@ from yakt.ops.brokers.terminal import add_format_arguments, run_until_signal
 from yakt.ops.roll.report import Report
 from yakt.ops.roll.roll_file import RollFile, open_roll_file
 from yakt.ops.roll.rolling import Roll, StoppedError
-from yakt.ops.roll.rounds import Rules
+from yakt.ops.roll.rounds import Only, Rules
 
 EXAMPLE = "yakt roll upgrade.roll --bootstrap-server broker1:9092 -- ssh {host} sudo systemctl restart kafka"
 
@@ -46,6 +46,8 @@ A server is restarted only if WHATIF calls that safe. After an interruption, run
     parser.add_argument(
         "--only",
         type=parsed_by(_parse_only),
+        action="append",
+        default=[],
         metavar="brokers|controllers|ID,…",
         help="the servers to restart (default: all brokers and voters)",
     )
@@ -93,6 +95,13 @@ A server is restarted only if WHATIF calls that safe. After an interruption, run
         metavar="S",
         help="seconds to wait after a server is back, before it gets its leaderships (default: 0)",
     )
+    parser.add_argument(
+        "--canary",
+        type=seconds,
+        metavar="S",
+        help="seconds to watch whether the first restarted leader keeps its followers; 0 turns that off (default: just "
+        "over 1.5 times its replica.lag.time.max.ms)",
+    )
     add_cluster_arguments(parser)
     add_format_arguments(parser)
     parser.set_defaults(refuse_usage=parser.error)
@@ -109,6 +118,16 @@ def _parse_only(text: str) -> str | frozenset[int]:
         return text if text in ("brokers", "controllers") else frozenset(_parse_ids(text))
     except ValueError:
         raise ValueError(f"{text!r} is not brokers, controllers or a list of ids, such as 11,12") from None
+
+
+def _only(given: list[Only]) -> Only:
+    """Combine repeated options. Lists of ids accumulate; otherwise the last option counts."""
+    ids = [one for one in given if isinstance(one, frozenset)]
+    if ids and len(ids) == len(given):
+        return frozenset().union(*ids)
+    if len(set(given)) > 1:
+        complain("yakt: warning: only the last --only counts, because only lists of ids can be combined")
+    return given[-1] if given else "all"
 
 
 def _parse_count(text: str) -> int:
@@ -176,7 +195,7 @@ def _misplaced_option(arguments: argparse.Namespace) -> str | None:
 async def _connect_and_roll(arguments: argparse.Namespace, file: RollFile, report: Report) -> int:
     """Returns the exit status. Raises YaktError only if nothing was restarted."""
     rules = Rules(
-        only=arguments.only or "all",
+        only=_only(arguments.only),
         skip=frozenset(arguments.skip),
         parallel=arguments.parallel,
         except_topics=tuple(arguments.except_topics),
@@ -191,6 +210,7 @@ async def _connect_and_roll(arguments: argparse.Namespace, file: RollFile, repor
             command=arguments.program,
             timeout_s=arguments.timeout,
             pause_s=arguments.pause,
+            canary_s=arguments.canary,
         )
         async with trio.open_nursery() as nursery:
             nursery.start_soon(report.keep_bar)
@@ -219,4 +239,9 @@ def _advise(roll: Roll, file: RollFile) -> None:
                 f"yakt: the command for {server} keeps running as process group {process.process_group}, because it "
                 f"may be between stop and start. {name} stays locked until it ends."
             )
-    complain("yakt: to resume, run the same command again. --skip ID leaves out a server that cannot be repaired.")
+    if file.having("started", "restarted", "done"):
+        # After a bad change, --skip would only spread it.
+        advice = "If a restart has caused trouble, first correct the change: the other servers will get it too."
+    else:
+        advice = "--skip ID leaves out a server that cannot be repaired."
+    complain(f"yakt: to resume, run the same command again. {advice}")

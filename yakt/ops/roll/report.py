@@ -8,7 +8,9 @@ import trio
 from yakt.metadata.answers import Pairs, Row
 from yakt.ops.brokers.terminal import Terminal
 from yakt.ops.roll.rounds import Server
-from yakt.queries.in_words import numbers
+from yakt.queries.in_words import brokers, numbers
+
+DETAILS_S = 10.0
 
 
 class Report(Terminal):
@@ -33,10 +35,19 @@ class Report(Terminal):
         self._print("round", pairs, f"Round {self.rounds}: {', '.join(map(str, servers))}{rack}")
 
     def waiting(self, reason: str) -> None:
-        """Print what the roll waits for, if that has changed."""
-        if reason != self._reason:
+        """Print what the roll waits for, if that has changed.
+
+        The details after a colon, such as a count, can change at every check. They are printed every `DETAILS_S`.
+        """
+        is_same_wait = reason.partition(": ")[0] == (self._reason or "").partition(": ")[0]
+        if reason != self._reason and not (is_same_wait and time.monotonic() - self._since < DETAILS_S):
             self._print("waiting", {"reason": reason}, f"  waiting: {reason}")
             self._reason = reason
+
+    def watching(self, ids: Sequence[int], seconds: float) -> None:
+        doing = f"watching for {seconds:g} s whether followers can fetch from {brokers(ids)}"
+        self._print("canary", {"ids": ids, "ms": round(seconds * 1000)}, f"  canary: {doing}")
+        self._reason = doing
 
     def restarted(self, server: Server, elected: int, unelected: int) -> None:
         text = f"  {server} is back"

@@ -6,6 +6,11 @@ of a server:
     {"yakt_roll":1,"cluster":"2RzU5CPhSIOjfQU-PhU-1w"}
     {"id":11,"state":"pending"}
     {"id":11,"state":"started","is_reachable":true}
+    {"id":11,"state":"restarted","is_reachable":true}
+    {"id":11,"state":"done","is_reachable":true}
+    {"id":11,"state":"done","is_reachable":true,"canary":"passed"}
+
+Release 0.5.0 neither writes nor reads the fields `canary` and `before`, and can resume a file that has them.
 
 Lines are only appended, and the file is never replaced, because running restart commands hold the lock on its inode.
 A last line without its line feed was not synced, so nothing has depended on it, and it is ignored.
@@ -14,14 +19,18 @@ A last line without its line feed was not synced, so nothing has depended on it,
 import fcntl
 import os
 import stat
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Literal, TypeAlias
 
 import msgspec
+from msgspec.structs import replace
 
 from yakt.errors import YaktError
+from yakt.ops.brokers.model import PartitionName
+from yakt.ops.roll.single_replicas import LogEnds
 from yakt.storage.files import sync_file, sync_path
 
 SIZE_MAX = 16 << 20
@@ -37,12 +46,25 @@ class _Header(msgspec.Struct):
     cluster: str
 
 
+class Before(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A broker's partitions before its restart: those that were offline, and the ends of those that only it had."""
+
+    offline: list[PartitionName] = []
+    log_ends: LogEnds = {}
+
+
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     """The state of one server. `is_reachable` says whether its listener accepted a connection before the restart."""
 
     id: int
     state: State
     is_reachable: bool = False
+    before: Before | None = None
+    """Only the first line with the state `started` has this."""
+    canary: Literal["passed", "void"] | None = None
+    """`passed` if the broker was watched as a leader, and kept its followers. `void` if it proves nothing about the
+    restart command, because the roll has since found damage, which the operator may have repaired by hand.
+    """
 
 
 class RollFile:
@@ -53,6 +75,7 @@ class RollFile:
         self.descriptor = descriptor
         """The locked file. The lock lasts until every process that has inherited this descriptor has closed it."""
         self.entries: dict[int, Entry] = {}
+        self.before: defaultdict[int, Before] = defaultdict(Before)
         self._cluster_id: str | None = None
         self._size = text.rfind(b"\n") + 1
         if not text:
@@ -60,7 +83,7 @@ class RollFile:
         try:
             header, *lines = text[: self._size].splitlines() if len(text) <= SIZE_MAX else []
             self._cluster_id = msgspec.json.decode(header, type=_Header).cluster
-            self.entries = {one.id: one for one in (msgspec.json.decode(line, type=Entry) for line in lines)}
+            self._take(msgspec.json.decode(line, type=Entry) for line in lines)
         except (ValueError, RecursionError, msgspec.DecodeError):
             raise RollFileError(
                 f"{path} is not the file of a roll, or is damaged, and was left unchanged: name a new file"
@@ -69,6 +92,18 @@ class RollFile:
     def having(self, *states: State) -> set[int]:
         """The ids of the servers that are in one of these states."""
         return {entry.id for entry in self.entries.values() if entry.state in states}
+
+    def canaries(self) -> set[int]:
+        """The servers that could be watched as canaries. There are none once a canary has passed."""
+        if any(entry.canary == "passed" for entry in self.entries.values()):
+            return set()
+        return {one for one in self.having("done") if self.entries[one].canary is None}
+
+    def change(self, ids: Iterable[int], **fields: str) -> None:
+        """Record new values for some fields of these servers, unless they have those values already."""
+        old = [replace(self.entries[one], before=None) for one in sorted(ids)]
+        if changed := [new for entry in old if (new := replace(entry, **fields)) != entry]:
+            self.record(*changed)
 
     def check_cluster(self, cluster_id: str) -> None:
         """Refuse the file of another cluster."""
@@ -90,7 +125,13 @@ class RollFile:
     def record(self, *entries: Entry) -> None:
         """Record new states. They are durable when this returns."""
         self._append(entries)
-        self.entries |= {entry.id: entry for entry in entries}
+        self._take(entries)
+
+    def _take(self, entries: Iterable[Entry]) -> None:
+        for entry in entries:
+            self.entries[entry.id] = entry
+            if entry.before is not None:
+                self.before[entry.id] = entry.before
 
     def remove(self) -> None:
         """Remove the file of a finished roll, so that the next roll starts from the beginning."""

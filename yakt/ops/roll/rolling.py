@@ -2,12 +2,18 @@
 
 Nothing is planned ahead. Each step reads the cluster again, and the file has all other state, so a resumed roll is no
 different from one that was never interrupted.
+
+Before each round and at the end, the roll waits while there is `damage` from an earlier restart. A leader takes the
+better part of a minute to drop followers that cannot fetch, and several more brokers could be restarted meanwhile. So
+the first restarted broker that leads is a *canary*: the roll watches it for that long before it goes on. Later brokers
+get the same change, and are not watched.
 """
 
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import closing
 from functools import partial
+from math import inf
 from typing import TypeVar
 
 import attrs
@@ -15,18 +21,22 @@ import trio
 
 from yakt.client.output import complain
 from yakt.errors import RefusedError, YaktError
+from yakt.kafka.client import KafkaError
 from yakt.metadata.printable import printable
-from yakt.ops.brokers.admin import Admin
+from yakt.ops.brokers.admin import Admin, not_needed
 from yakt.ops.brokers.broker_links import ContactLost
 from yakt.ops.brokers.description import Quorum
 from yakt.ops.brokers.liveness import Liveness, Prober
+from yakt.ops.brokers.model import some_partitions
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.follow.quorum_rows import SILENT_MS
+from yakt.ops.roll.damage import advice_for_disks
 from yakt.ops.roll.report import Report
 from yakt.ops.roll.restart_command import check_commands, words_for
 from yakt.ops.roll.restarts import Restarts
-from yakt.ops.roll.roll_file import Entry, RollFile
+from yakt.ops.roll.roll_file import Before, Entry, RollFile
 from yakt.ops.roll.rounds import Check, RollRefusedError, Rules, Server
+from yakt.ops.roll.single_replicas import find_losses, read_log_ends
 from yakt.ops.roll.stop_watcher import StopWatcher
 
 POLL_MIN_S, POLL_MAX_S = 0.1, 2.0
@@ -39,7 +49,7 @@ _T = TypeVar("_T")
 
 
 class StoppedError(YaktError):
-    """A command has failed, or a wait has timed out."""
+    """A command has failed, a wait has timed out, or records were lost."""
 
 
 class _NotYetError(Exception):
@@ -57,6 +67,8 @@ class Roll:
     _command: Sequence[str]
     _timeout_s: float
     _pause_s: float
+    _canary_s: float | None = None
+    """How long to watch a canary. None derives that from the broker's configs."""
     restarts: Restarts | None = attrs.field(init=False, default=None)
     """The last round whose commands were started."""
     _selected: set[int] = attrs.field(init=False, factory=set)
@@ -70,9 +82,12 @@ class Roll:
         while True:
             if restarted := sorted(self._file.having("restarted") - self._rules.skip):
                 await self._finish(restarted)
+            if self._canary_s != 0 and self._canaries:
+                await self._wait(self._watch_canaries)
             if not self._pending:
                 break
             await self._wait(self._try_round)
+        await self._wait(self._see_undamaged)
         self._file.remove()
 
     async def dry_run(self) -> None:
@@ -85,7 +100,7 @@ class Roll:
         while servers := check.next_round(pending, self._file.having("started")):
             self._report.round(servers)
             pending -= {server.id for server in servers}
-        if (reason := self._why_unsettled(check)) or pending:
+        if (reason := self._why_damaged(check) or self._why_unsettled(check)) or pending:
             raise StoppedError(reason or check.why_unsafe(pending))
 
     @property
@@ -101,13 +116,17 @@ class Roll:
         )
 
     async def _wait(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
-        """Repeat an attempt until it succeeds or the timeout has passed. Every attempt has time limits of its own."""
-        deadline, pause_s = trio.current_time() + self._timeout_s, POLL_MIN_S
+        """Repeat an attempt until it succeeds, or the timeout has passed since its first failure.
+
+        Every attempt has time limits of its own.
+        """
+        deadline, pause_s = inf, POLL_MIN_S
         while True:
             cpu_before_s = time.process_time()
             try:
                 return await attempt()
-            except (_NotYetError, ContactLost) as exc:
+            except (_NotYetError, ContactLost, KafkaError) as exc:
+                deadline = min(deadline, trio.current_time() + self._timeout_s)
                 if trio.current_time() >= deadline:
                     raise (exc if isinstance(exc, ContactLost) else StoppedError(str(exc))) from None
                 self._report.waiting(str(exc))
@@ -130,6 +149,8 @@ class Roll:
         # Kafka 3.9 does not report the address of a fenced broker. Its host is checked before its round.
         check_commands(self._command, [one for one in servers if one.address is not None or one.role == "controller"])
         check.refuse_indispensable(self._pending)
+        for caveat in check.description.caveats:
+            complain(f"yakt: warning: {caveat}")
         if not check.description.may_alter:
             complain(
                 "yakt: warning: the user lacks Alter on the cluster, so the roll cannot return leaderships to "
@@ -149,6 +170,7 @@ class Roll:
         """Restart the next servers, if that is safe now."""
         check = await self._check()
         checked_at = _idle_clock()
+        self._require_undamaged(check)
         _require_no(self._why_unsettled(check))
         servers = check.next_round(self._pending, self._file.having("started"))
         if not servers:
@@ -156,6 +178,7 @@ class Roll:
         quorum = check.description.quorum
         assert quorum is not None
         commands = {server: words_for(self._command, server) for server in servers}
+        before = {server: await self._read_before(check, server.id) for server in servers}
         with closing(Restarts(commands, len(quorum.reports), self._file, self._report)) as restarts:
             for server, watcher in restarts.watchers.items():
                 await watcher.connect()
@@ -168,7 +191,9 @@ class Roll:
                 liveness, [one for one, broker in check.description.brokers.items() if not broker.is_fenced]
             )
             self._servers |= {server.id: server for server in servers}
-            self._file.record(*(Entry(one.id, "started", restarts.watchers[one].is_reachable) for one in servers))
+            self._file.record(
+                *(Entry(one.id, "started", restarts.watchers[one].is_reachable, before[one]) for one in servers)
+            )
             self._report.round(servers)
             if _idle_clock() - checked_at > CHECK_AGE_MAX_S:
                 raise _NotYetError("the roll was held up, so it checks the cluster again")
@@ -176,6 +201,14 @@ class Roll:
             if failures := await restarts.run(self._prober, self._timeout_s):
                 raise StoppedError("; ".join(failures))
             self._report.shows_bar = True
+
+    async def _read_before(self, check: Check, server_id: int) -> Before | None:
+        """What to compare a broker with after its restart. A repeated restart keeps the record of the first one."""
+        if server_id in self._file.having("started"):
+            return None
+        log_ends = await read_log_ends(self._prober.links, check.description, server_id)
+        offline = check.replication.offline_on(server_id)
+        return Before(offline, log_ends) if offline or log_ends else None
 
     async def _see_fetches(self, before: Quorum, voters: Collection[int]) -> Liveness:
         """Wait until these voters have fetched since `before`. A dead voter looks healthy for two seconds."""
@@ -216,14 +249,19 @@ class Roll:
             await trio.sleep(self._pause_s)
         check = await self._wait(partial(self._see_back, ids))
         for one in ids:
-            partitions = check.to_lead(one)
-            try:
-                unelected = len(await Admin(self._prober.links).elect_preferred(partitions))
-            except (RefusedError, ContactLost):
-                unelected = len(partitions)
-            self._file.record(Entry(one, "done"))
+            elected, unelected = await self._elect(check, one)
+            self._file.change([one], state="done")
             self._report.done += one in self._selected
-            self._report.restarted(check.servers[one], len(partitions) - unelected, unelected)
+            self._report.restarted(check.servers[one], elected, unelected)
+
+    async def _elect(self, check: Check, broker_id: int) -> tuple[int, int]:
+        """Return a broker's leaderships, and count the elections that succeed and that fail. A demoted one has none."""
+        partitions = check.to_lead(broker_id)
+        try:
+            failures = await Admin(self._prober.links).elect_preferred(partitions)
+        except (RefusedError, ContactLost):
+            return 0, len(partitions)
+        return len(partitions) - len(failures), len(failures) - len(not_needed(failures))
 
     async def _see_back(self, ids: Sequence[int]) -> Check:
         # A server can take many minutes to start. Until it answers, there is no need to read the partitions.
@@ -238,10 +276,84 @@ class Roll:
                     await watcher.connect()
                 _require_no(None if watcher.is_reachable else f"{server} is down")
         check = await self._check()
+        self._require_undamaged(check)
         _require_no(check.why_not_back(ids))
         if voters := [one for one in ids if check.servers[one].role != "broker"]:
             assert check.description.quorum is not None
             await self._see_fetches(check.description.quorum, voters)
+        for one in ids:
+            await self._require_records(check, one)
+        return check
+
+    # --- damage
+
+    def _why_damaged(self, check: Check) -> str | None:
+        """Skipped brokers count too, because --skip does not make the next restart any less harmful."""
+        file, replication = self._file, check.replication
+        touched = file.having("started", "restarted", "done")
+        unfollowed = replication.why_unfollowed(touched, catching_up=file.having("started", "restarted"))
+        return unfollowed or replication.why_offline({one: file.before[one].offline for one in touched})
+
+    def _require_undamaged(self, check: Check) -> None:
+        _require_no(next((doubt.text for doubt in check.description.doubts if doubt.broker is None), None))
+        if reason := self._why_damaged(check):
+            self._file.change(self._file.having("restarted", "done"), canary="void")
+            raise _NotYetError(reason)
+
+    async def _see_undamaged(self) -> Check:
+        check = await self._check()
+        self._require_undamaged(check)
+        return check
+
+    async def _require_records(self, check: Check, broker_id: int) -> None:
+        """Raise StoppedError if a broker has lost records of which it had the only copy. Waiting would not help."""
+        before = self._file.before[broker_id]
+        lost = await find_losses(self._prober.links, check.description, broker_id, before.log_ends)
+        text = f"broker {broker_id} is back without records of which it had the only replica"
+        if names := [name for name in lost if name[0] not in self._rules.except_topics]:
+            raise StoppedError(f"{text}: {some_partitions(names)}. {advice_for_disks(names)}")
+        if lost:
+            complain(printable(f"yakt: warning: {text}: {some_partitions(lost)}"))
+        if offline := sorted(set(check.replication.offline_on(broker_id)).difference(before.offline)):
+            text = f"broker {broker_id} is back, but has offline partitions: {some_partitions(offline)}"
+            complain(printable(f"yakt: warning: {text}"))
+
+    # --- the canary
+
+    @property
+    def _canaries(self) -> set[int]:
+        candidates = self._file.canaries() - self._rules.skip
+        return {one for one in candidates if self._server(one).role != "controller"}
+
+    async def _watch_canaries(self) -> None:
+        """Watch the restarted brokers that lead. If none leads, the next round has to provide the canary.
+
+        The watch must be unbroken, so it starts again after any trouble: no ISR can shrink without an active
+        controller, and a leader that is elected again gives its followers the whole time once more.
+        """
+        check = await self._see_canaries()
+        if sum([(await self._elect(check, one))[0] for one in self._canaries]):
+            check = await self._see_canaries()
+        led = check.replication.followed(self._canaries)
+        if not led:
+            return
+        watch_s = self._canary_s or max(map(check.shrink_time_s, led))
+        self._report.watching(sorted(led), watch_s)
+        end = trio.current_time() + watch_s
+        is_last = False
+        while not is_last:
+            await trio.sleep_until(min(end, trio.current_time() + POLL_MAX_S))
+            is_last = trio.current_time() >= end
+            still_led = (await self._see_canaries()).replication.followed(led)
+            for one, partitions in led.items():
+                partitions.intersection_update(still_led.get(one, ()))
+                if not partitions:
+                    raise _NotYetError(f"{self._server(one)} has stopped leading its followers while it was watched")
+        self._file.change(led, canary="passed")
+
+    async def _see_canaries(self) -> Check:
+        check = await self._see_undamaged()
+        _require_no(check.why_not_back(self._canaries))
         return check
 
 

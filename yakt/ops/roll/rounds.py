@@ -11,15 +11,18 @@ from msgspec.structs import asdict, replace
 
 from yakt.errors import YaktError
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
-from yakt.metadata.records import NO_LEADER
 from yakt.net.address import Address
-from yakt.ops.brokers.description import DescribedCluster, Description
+from yakt.ops.brokers.description import REPLICA_LAG, DescribedCluster, Description
+from yakt.ops.roll.damage import Replication
 from yakt.queries import what_if
 from yakt.queries.in_words import numbers
 from yakt.queries.quorum_outlook import Fate, Outlook
 
 Role: TypeAlias = Literal["broker", "controller", "combined"]
 Only: TypeAlias = Literal["all", "brokers", "controllers"] | frozenset[int]
+DEFAULT_LAG_MS = 30_000
+SHRINK_S = 2.0
+"""The time that is allowed for a leader's request to shrink an ISR."""
 _EFFECTS = {"offline": "would be offline", "unclean": "could lose records", "below_min_isr": "would be under min ISR"}
 
 
@@ -72,6 +75,11 @@ class Check:
     @cached_property
     def _cluster(self) -> DescribedCluster:
         return DescribedCluster(self.description)
+
+    @cached_property
+    def replication(self) -> Replication:
+        """The state of the partitions."""
+        return Replication(self.description, self._rules.except_topics)
 
     @cached_property
     def _replica_lists(self) -> set[tuple[int, ...]]:
@@ -154,15 +162,19 @@ class Check:
                 yield f"{server} is down, or has not caught up with the active controller"
 
     def _lag(self, ids: Collection[int]) -> str | None:
-        """Name a broker that is out of sync. Partitions are left unnamed, so that the reason changes rarely."""
-        behind = {
-            member
-            for rows in self._cluster.image.partition_table.counts.under_replicated.values()
-            for row in rows.values()
-            for member in row.replicas
-            if row.leader != NO_LEADER and member not in row.isr and member not in row.adding
-        }.intersection(ids)
-        return f"{self.servers[min(behind)]} has replicas that are not in sync" if behind else None
+        for one in sorted(ids):
+            if lag := self.replication.lag_of(one):
+                return f"{self.servers[one]} has replicas that are not in sync: {lag}"
+        return None
+
+    def shrink_time_s(self, leader: int) -> float:
+        """How long a leader can take to drop followers that do not fetch.
+
+        It allows them replica.lag.time.max.ms, and looks for such followers at intervals of half that time.
+        """
+        reported = self.description.replication_configs.get(leader, {}).get(REPLICA_LAG, "")
+        lag_s = (int(reported) if reported.isdecimal() else DEFAULT_LAG_MS) / 1000
+        return 1.5 * lag_s + min(lag_s / 2, SHRINK_S)
 
     def to_lead(self, broker_id: int) -> list[tuple[str, int]]:
         """The partitions of which a broker is the preferred leader, and which it could take over now."""
@@ -199,7 +211,9 @@ class Check:
         """Why the first of these servers cannot be spared, in a settled cluster for which there is no next round."""
         server = self._in_order(pending, ())[0]
         if self._outages[server.id].effects:
-            return self._in_words(server.id, self._harms(server.id))
+            harms = self._harms(server.id)
+            lag = self._lag(self.replication.behind_in((harms[0].topic, harms[0].partition)))
+            return self._in_words(server.id, harms) + (f", because {lag}" if lag else "")
         return f"without {server}, {self._circumstances.quorum.reasons((server.id,))[-1]}"
 
     def _in_order(self, ids: Collection[int], started: Collection[int]) -> list[Server]:

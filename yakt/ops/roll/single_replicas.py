@@ -1,0 +1,85 @@
+"""Checks that partitions with a single replica still have their records after a restart.
+
+A broker that returns with an empty disk is elected again for such a partition, and creates a new log. The metadata then
+looks healthy, so the roll asks the broker itself. Sizes would not do, because retention and compaction shrink them.
+
+A log has lost records if it ends earlier than before. Producers may already have refilled it beyond that offset, but
+then its first record has a leader epoch that did not exist before the restart.
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple, TypeAlias
+
+from yakt.ids import format_uuid
+from yakt.kafka.messages import list_offsets as wire
+from yakt.ops.brokers.admin import PARTITIONS_MAX, by_topic, chunks
+from yakt.ops.brokers.broker_links import LIST_OFFSETS, BrokerLinks
+from yakt.ops.brokers.description import Description
+from yakt.ops.brokers.liveness import check_error
+from yakt.ops.brokers.model import PartitionName
+
+
+class Position(NamedTuple):
+    """An offset in a log, and the leader epoch there, which is -1 if the broker does not know it."""
+
+    offset: int
+    epoch: int
+
+
+LogEnds: TypeAlias = Mapping[str, Mapping[int, Position]]
+"""By topic id and partition number. A topic that is deleted and created again has another id."""
+
+
+async def read_log_ends(links: BrokerLinks, description: Description, broker_id: int) -> LogEnds:
+    """The ends of the logs that only this broker has, unless they never had a record. Raises KafkaError."""
+    topic_ids = _single_replicas(description, broker_id)
+    found: dict[str, dict[int, Position]] = {}
+    for name, end in (await _positions(links, broker_id, topic_ids, wire.LATEST)).items():
+        if end.offset > 0:
+            found.setdefault(topic_ids[name], {})[name[1]] = end
+    return found
+
+
+async def find_losses(
+    links: BrokerLinks, description: Description, broker_id: int, before: LogEnds
+) -> list[PartitionName]:
+    """The partitions that have lost records since `read_log_ends` returned `before`. Raises KafkaError."""
+    topic_ids = _single_replicas(description, broker_id)
+    old_ends = {name: end for name, one in topic_ids.items() if (end := before.get(one, {}).get(name[1]))}
+    ends = await _positions(links, broker_id, old_ends, wire.LATEST)
+    starts = await _positions(links, broker_id, old_ends, wire.EARLIEST)
+    shorter = {name for name, end in ends.items() if end.offset < old_ends[name].offset}
+    refilled = {
+        name
+        for name, start in starts.items()
+        if start.offset < old_ends[name].offset and start.epoch > old_ends[name].epoch >= 0
+    }
+    return sorted(shorter | refilled)
+
+
+def _single_replicas(description: Description, broker_id: int) -> dict[PartitionName, str]:
+    """The online partitions whose only replica is on this broker, with the ids of their topics."""
+    return {
+        (topic.name or "", one.partition_index): format_uuid(topic.topic_id)
+        for topic in description.topics
+        for one in topic.partitions
+        if one.leader_id == broker_id and len(one.replica_nodes) == 1
+    }
+
+
+async def _positions(
+    links: BrokerLinks, broker_id: int, names: Iterable[PartitionName], timestamp: int
+) -> dict[PartitionName, Position]:
+    found = {}
+    for chunk in chunks(list(names), PARTITIONS_MAX):
+        asked = tuple(
+            wire.ListOffsetsTopic(topic, tuple(wire.ListOffsetsPartition(one, -1, timestamp) for one in numbers))
+            for topic, numbers in by_topic(chunk)
+        )
+        request = wire.ListOffsetsRequest(wire.DEBUGGING_REPLICA_ID, topics=asked)
+        response: wire.ListOffsetsResponse = await links.ask_broker(broker_id, LIST_OFFSETS, request)
+        for topic in response.topics:
+            for one in topic.partitions:
+                check_error(LIST_OFFSETS, one.error_code)
+                found[topic.name, one.partition_index] = Position(one.offset, one.leader_epoch)
+    return found
