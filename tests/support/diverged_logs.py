@@ -13,7 +13,7 @@ from tests.lab.broker.wire import Wire, eventually
 from yakt import cli
 from yakt.kafka import apis
 from yakt.kafka.messages import replicas, security, topics
-from yakt.lab.broker.apis import DELETE_RECORDS
+from yakt.lab.broker.apis import DELETE_RECORDS, PRODUCE
 from yakt.lab.broker.messages import logs
 from yakt.metadata.acls import OPERATIONS
 
@@ -81,12 +81,12 @@ class DivergedLogs:
             wire.ask(apis.CREATE_TOPICS, topics.CreateTopicsRequest(wanted))
             self._wait(11, live={11, 12, 13}, leader=11)
             for name in ("diverged", "backwards", "trimmed", "expired"):
-                assert wire.produce(name, encoded(*FIRST)) == (0, 0)
+                assert _produce(wire, name, encoded(*FIRST)) == (0, 0)
             self._stop(12)
             self._stop(13)
             self._wait(11, live={11}, leader=11)
             for name in ("diverged", "backwards"):
-                assert wire.produce(name, encoded(*[b"stale"] * 500, times=[1000] * 500), acks=1) == (0, 100)
+                assert _produce(wire, name, encoded(*[b"stale"] * 500, times=[1000] * 500), acks=1) == (0, 100)
 
     def _lead_at_12(self):
         self._wait(12, live={12, 13}, leader=-1)
@@ -95,7 +95,7 @@ class DivergedLogs:
             self._wait(12, live={12, 13}, leader=12)
             for name in KEPT.keys() - {"empty"}:
                 time_ms = -5000 if name == "backwards" else 5000
-                assert wire.produce(name, encoded(*SECOND, times=[time_ms] * 100))[0] == 0
+                assert _produce(wire, name, encoded(*SECOND, times=[time_ms] * 100))[0] == 0
             for name in ("trimmed", "expired"):
                 topic = logs.DeleteRecordsTopic(name, (logs.DeleteRecordsPartition(0, KEPT[name][0]),))
                 wire.ask(DELETE_RECORDS, logs.DeleteRecordsRequest((topic,), 60_000))
@@ -155,3 +155,10 @@ def _is_served(wire, topic):
     asked = logs.ListOffsetsTopic(topic, (logs.ListOffsetsPartition(0, -1, -1),))
     response = wire.ask(apis.LIST_OFFSETS, logs.ListOffsetsRequest(-1, 0, (asked,)), 7)
     return response.topics[0].partitions[0].error_code == 0
+
+
+def _produce(wire, topic, records, acks=-1):
+    """Like `Wire.produce`, in a version that Kafka 3.9 has."""
+    data = logs.ProduceTopic(topic, partition_data=(logs.ProducePartition(0, records),))
+    wire.send(PRODUCE, logs.ProduceRequest(None, acks, 60_000, (data,)), 9)
+    return wire.produced()
