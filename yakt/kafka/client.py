@@ -3,10 +3,11 @@
 import hmac
 import secrets
 import ssl
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, closing
+from functools import partial
 from math import inf
-from typing import Any, Literal
+from typing import Any, Literal, Protocol, TypeAlias
 
 import attrs
 import trio
@@ -32,14 +33,58 @@ LIFETIME_SHARE = 0.75
 """After this share of its lifetime a login is renewed. The rest is for a request to reach the server."""
 _RECEIVE_SIZE = 1 << 18
 
+Exchange: TypeAlias = Callable[[bytes], Awaitable[bytes]]
+"""Sends a SASL message, and returns the server's. Raises KafkaError."""
+
+
+class Login(Protocol):
+    """The client's side of a SASL mechanism. `str()` says who logs in, without any secret."""
+
+    @property
+    def mechanism(self) -> str: ...
+
+    @property
+    def name(self) -> str:
+        """The user's name in ACLs, or a placeholder if only the server knows it."""
+
+    @property
+    def refusal_advice(self) -> str:
+        """What to check if a server refuses the login."""
+
+    async def log_in(self, address: Address, exchange: Exchange) -> None:
+        """Exchange the messages of one login, which may be a re-authentication. Raises KafkaError."""
+
 
 @attrs.frozen
 class SaslUser:
-    """Who logs in, and with which mechanism: PLAIN, or one of SCRAM's."""
+    """A `Login` with a password. The mechanism is PLAIN, or one of SCRAM's."""
 
     mechanism: str
     name: str
     password: str = attrs.field(repr=False)
+    source: str = attrs.field(default="sasl.jaas.config of --command-config", eq=False)
+    """Where the name and the password are written."""
+
+    def __str__(self) -> str:
+        return printable(self.name)
+
+    @property
+    def refusal_advice(self) -> str:
+        return f"check the username and the password in {self.source}"
+
+    async def log_in(self, address: Address, exchange: Exchange) -> None:
+        """Raises KafkaError."""
+        if self.mechanism == PLAIN:
+            await exchange(f"\0{self.name}\0{self.password}".encode())
+            return
+        first = scram_client.first_message(self.name, secrets.token_hex(16))
+        challenge = await exchange(first)
+        try:
+            proof, expected = scram_client.final_messages(self.mechanism, self.password, first, challenge)
+            if not hmac.compare_digest(await exchange(proof), expected):
+                raise ValueError("it does not know the password")
+        except ValueError as exc:
+            raise KafkaRefusalError(f"{address} is not trusted, because {exc}: check the address") from None
 
 
 @attrs.frozen
@@ -47,7 +92,7 @@ class ClientSettings:
     """How to connect to Kafka. The default is PLAINTEXT, for a client that cannot change the cluster."""
 
     tls: ssl.SSLContext | None = None
-    user: SaslUser | None = None
+    user: Login | None = None
     client_id: str = "yakt-follow"
     sendable: tuple[Api, ...] = READING
     """The only APIs that this client may send."""
@@ -193,7 +238,7 @@ class Connection:
         if self.settings.user is not None:
             await self._log_in(self.settings.user)
 
-    async def _log_in(self, user: SaslUser) -> None:
+    async def _log_in(self, user: Login) -> None:
         shaken, self._log_in_at = None, inf
         if self.offers(apis.SASL_HANDSHAKE):
             shaken = await self.ask(apis.SASL_HANDSHAKE, wire.SaslHandshakeRequest(user.mechanism))
@@ -203,25 +248,14 @@ class Connection:
             raise KafkaRefusalError(
                 f"{self.address} does not accept logins with {user.mechanism}; {advice} in --command-config"
             )
-        if user.mechanism == PLAIN:
-            await self._authenticate(user, f"\0{user.name}\0{user.password}".encode())
-            return
-        first = scram_client.first_message(user.name, secrets.token_hex(16))
-        challenge = await self._authenticate(user, first)
-        try:
-            proof, expected = scram_client.final_messages(user.mechanism, user.password, first, challenge)
-            if not hmac.compare_digest(await self._authenticate(user, proof), expected):
-                raise ValueError("it does not know the password")
-        except ValueError as exc:
-            raise KafkaRefusalError(f"{self.address} is not trusted, because {exc}: check the address") from None
+        await user.log_in(self.address, partial(self._authenticate, user))
 
-    async def _authenticate(self, user: SaslUser, token: bytes) -> bytes:
+    async def _authenticate(self, user: Login, token: bytes) -> bytes:
         request, began = wire.SaslAuthenticateRequest(token), trio.current_time()
         response: wire.SaslAuthenticateResponse = await self.ask(apis.SASL_AUTHENTICATE, request)
         if response.error_code:
             raise KafkaRefusalError(
-                f"{self.address} has refused the login of {printable(user.name)} with {user.mechanism}: check the "
-                "username and the password in sasl.jaas.config of --command-config"
+                f"{self.address} has refused the login of {user} with {user.mechanism}: {user.refusal_advice}"
             )
         if response.session_lifetime_ms > 0:  # Only the last response of a login has it.
             self._log_in_at = began + LIFETIME_SHARE * response.session_lifetime_ms / 1000

@@ -128,12 +128,12 @@ def test_the_keys_of_librdkafka_are_read() -> None:
         ("security.protocol=TLS", "choose one of"),
         ('security.protocol="SSL"', "is in quotes"),
         (PLAIN + "sasl.password=pw", "sasl.username is missing"),
-        ("security.protocol=SASL_PLAINTEXT", "GSSAPI is not supported"),
+        ("security.protocol=SASL_PLAINTEXT\nsasl.password=pw", "sasl.mechanism is missing"),
         ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN", "names no user"),
         ("security.protocol=SSL\nssl.truststore.location=missing", "missing cannot be read"),
         ("security.protocol=SSL\nssl.truststore.location=file", "no certificate"),
         ("security.protocol=SSL\nssl.truststore.certificates=x", "no certificate"),
-        ("security.protocol=SSL\nssl.truststore.location=old.jks", "keytool -importkeystore -srckeystore old.jks"),
+        ("security.protocol=SSL\nssl.truststore.location=old.jks", "old.jks is truncated"),
     ],
 )
 def test_faulty_properties_are_explained(text: str, words: str) -> None:

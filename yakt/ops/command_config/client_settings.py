@@ -5,18 +5,15 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from yakt.errors import YaktError
-from yakt.kafka.client import ClientSettings, SaslUser
-from yakt.kafka.jaas import jaas_options
-from yakt.kafka.sasl import PLAIN
+from yakt.kafka.client import ClientSettings
 from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
-from yakt.metadata.scram import SCRAM_MECHANISMS
 from yakt.net.pem_files import CredentialsError
 from yakt.ops.command_config.config_providers import provided
 from yakt.ops.command_config.key_stores import tls_context
+from yakt.ops.command_config.logins import login_of
 from yakt.storage.properties import parse, read_file
 
-MECHANISMS = (PLAIN, *SCRAM_MECHANISMS.values())
 _PROTOCOL = "security.protocol"
 _OF_LIBRDKAFKA = {
     "sasl.mechanisms": "sasl.mechanism",
@@ -25,12 +22,30 @@ _OF_LIBRDKAFKA = {
     "ssl.key.pem": "ssl.keystore.key",
     "ssl.certificate.pem": "ssl.keystore.certificate.chain",
 }
-_ONLY_LIBRDKAFKA = (*_OF_LIBRDKAFKA, "sasl.username", "sasl.password", "ssl.key.location", "ssl.certificate.location")
+_ONLY_LIBRDKAFKA = (
+    *_OF_LIBRDKAFKA,
+    "sasl.username",
+    "sasl.password",
+    "ssl.key.location",
+    "ssl.certificate.location",
+    "sasl.kerberos.keytab",
+    "sasl.oauthbearer.client.id",
+)
 _KEY_OF_LIBRDKAFKA = re.compile(rf"(?m)(?:^|\r)(?:{'|'.join(map(re.escape, _ONLY_LIBRDKAFKA))})[ \t=:]".encode())
-_LITERAL_LINE = re.compile(r"(?m)^(?:sasl\.username|(?:sasl|ssl\.\w+)\.(?:password|location))[ \t]*=.*")
+_LITERAL_LINE = re.compile(
+    r"(?m)^(?:sasl\.(?:username|kerberos\.keytab|oauthbearer\.client\.(?:id|secret))"
+    r"|(?:sasl|ssl\.\w+)\.(?:password|location))[ \t]*=.*"
+)
 """The lines of a file for librdkafka in which a backslash is an ordinary character."""
+_CREDENTIALS = (
+    "sasl.username",
+    "sasl.password",
+    "sasl.oauthbearer.client.id",
+    "sasl.oauthbearer.client.secret",
+    "sasl.oauthbearer.client.credentials.client.id",
+    "sasl.oauthbearer.client.credentials.client.secret",
+)
 _UNICODE_ESCAPE = re.compile(r"\\u[0-9A-Fa-f]{4}")
-_CURLY_QUOTES = ("\u201c", "\u201e", *(quote.encode().decode("latin-1") for quote in "\u201c\u201e"))
 
 
 def load_client_settings(path: Path) -> ClientSettings:
@@ -44,8 +59,8 @@ def load_client_settings(path: Path) -> ClientSettings:
             raise ValueError(f"security.protocol is {protocol[:40]!r}: choose one of {', '.join(PROTOCOLS)}")
         _warn_of_likely_mistakes(path, properties)
         return ClientSettings(
-            tls_context(_section(properties, "ssl.")) if protocol.endswith("SSL") else None,
-            _user(_section(properties, "sasl.")) if protocol.startswith("SASL_") else None,
+            tls_context(_section(properties, "ssl.", "enable.ssl.")) if protocol.endswith("SSL") else None,
+            login_of(_section(properties, "sasl.", "https.ca.")) if protocol.startswith("SASL_") else None,
         )
     except (ValueError, CredentialsError) as exc:
         raise YaktError(f"{path}: {exc}") from None
@@ -56,7 +71,7 @@ def _warn_of_likely_mistakes(path: Path, properties: Mapping[str, str]) -> None:
         logger.warning(f"{path} has no properties, so neither TLS nor a login is used")
     if _PROTOCOL not in properties and any(key.startswith(("sasl.", "ssl.")) for key in properties):
         logger.warning(f"{path} has no security.protocol, so its sasl.* and ssl.* have no effect: add that line")
-    for key in ("sasl.username", "sasl.password"):
+    for key in _CREDENTIALS:
         if _is_quoted(properties.get(key, "")):
             logger.warning(
                 f"{key} in {path} is in quotes, which are sent as part of the value: remove them unless they belong "
@@ -101,36 +116,5 @@ def _with_keys_of_java(properties: Mapping[str, str]) -> dict[str, str]:
     return renamed | dict(properties)
 
 
-def _section(properties: Mapping[str, str], prefix: str) -> dict[str, str]:
-    return {key: provided(properties, key) for key in properties if key.startswith(prefix)}
-
-
-def _user(properties: Mapping[str, str]) -> SaslUser:
-    mechanism = properties.get("sasl.mechanism")
-    if mechanism is None:
-        raise ValueError(f"sasl.mechanism is missing, and GSSAPI is not supported: set it to {_either(MECHANISMS)}")
-    if mechanism.upper() not in MECHANISMS:
-        raise ValueError(
-            f"the mechanism {mechanism[:40]} is not supported: set sasl.mechanism to {_either(MECHANISMS)}"
-        )
-    options = {key: properties.get(f"sasl.{key}", "") for key in ("username", "password")}
-    options |= jaas_options(properties.get("sasl.jaas.config", ""))
-    if not options["username"] or not options["password"]:
-        if "sasl.jaas.config" not in properties and (options["username"] or options["password"]):
-            raise ValueError(f"sasl.{'password' if options['username'] else 'username'} is missing or empty: add it")
-        raise ValueError(
-            'sasl.jaas.config names no user: it has to end with username="…" password="…"; outside of any comment'
-        )
-    if options["password"].startswith(_CURLY_QUOTES):
-        raise ValueError('the password is in curly quotes, as inserted by word processors: write password="…"')
-    for key in ("username", "password"):
-        if options[key].endswith("\n"):
-            logger.warning(
-                f"the {key} in sasl.jaas.config ends in a newline, which is sent as a part of it: if a placeholder "
-                "reads it from a file, remove the newline from that file"
-            )
-    return SaslUser(mechanism.upper(), options["username"], options["password"])
-
-
-def _either(words: tuple[str, ...]) -> str:
-    return f"{', '.join(words[:-1])} or {words[-1]}"
+def _section(properties: Mapping[str, str], *prefixes: str) -> dict[str, str]:
+    return {key: provided(properties, key) for key in properties if key.startswith(prefixes)}

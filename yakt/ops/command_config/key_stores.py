@@ -3,17 +3,29 @@
 A store is recognized by its contents and not by `ssl.*.type`, as Java also reads PKCS12 under the type JKS.
 """
 
+import os
 import re
 import secrets
 import shlex
 import ssl
 import tempfile
-from collections.abc import Mapping
+from base64 import encodebytes
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from yakt.logger import logger
+from yakt.metadata.printable import printable
 from yakt.net.pem_files import SIZE_MAX, VERIFY_FLAGS, load_authorities, load_certificate
+from yakt.ops.command_config import jks
 
-_JKS = (b"\xfe\xed\xfe\xed", b"\xce\xce\xce\xce")
+if TYPE_CHECKING:
+    from cryptography.x509 import Certificate
+
+_VERIFICATION = "enable.ssl.certificate.verification"
+_KEY_BAG = bytes.fromhex("060b2a864886f70d010c0a0102")
+"""The object identifier that precedes each encrypted key of a PKCS12 store (RFC 7292, section 4.2.2), in DER."""
 _PKCS12 = re.compile(rb"(?s)0(\x80|\x81.|\x82..|\x83...)\x02\x01\x03")
 _PEM_BLOCK = re.compile(r"(-----BEGIN [A-Z0-9 ]+-----)([^-]*)(-----END [A-Z0-9 ]+-----)")
 
@@ -25,23 +37,44 @@ def tls_context(properties: Mapping[str, str]) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags = VERIFY_FLAGS
     context.check_hostname = properties.get("ssl.endpoint.identification.algorithm") not in ("", "none")
-    _trust(context, properties)
+    if properties.get(_VERIFICATION, "").lower() in ("false", "f", "0"):
+        logger.warning(f"{_VERIFICATION} is false, so anybody on the network can pose as Kafka, and read the login")
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    else:
+        _trust(context, properties)
     _identify(context, properties)
     return context
 
 
 def _trust(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
+    location = properties.get("ssl.truststore.location", "")
     if written := properties.get("ssl.truststore.certificates"):
-        pem = _with_line_ends(written)
-    elif (location := properties.get("ssl.truststore.location", "")) not in ("", "probe"):
-        data = _read_pkcs12(location)
-        if data is None:
-            load_authorities(context, Path(location))
-            return
-        pem = _pkcs12_to_pem(data, "ssl.truststore", properties, None)
-    else:
+        _trust_pem(context, _with_line_ends(written))
+    elif location in ("", "probe"):
         context.load_default_certs()
-        return
+    elif os.path.isdir(location):
+        _trust_directory(context, location)
+    elif (data := _read_store(location)) is None:
+        load_authorities(context, Path(location))
+    elif data.startswith(jks.MAGICS):
+        # As in Java, the certificate of a key is trusted too, but not the rest of its chain.
+        entries = _jks_entries(data, "ssl.truststore", properties)
+        _trust_pem(context, _as_pem("CERTIFICATE", (one.certificates[0] for one in entries if one.certificates)))
+    else:
+        _trust_pem(context, _pkcs12_to_pem(data, "ssl.truststore", properties, None))
+
+
+def _trust_directory(context: ssl.SSLContext, location: str) -> None:
+    if not any(Path(location).glob("????????.[0-9]")):
+        raise ValueError(
+            f"{location} is a directory without the links by which OpenSSL finds certificates: name the file of the "
+            f"CA, or create them with openssl rehash {shlex.quote(location)}"
+        )
+    context.load_verify_locations(capath=location)
+
+
+def _trust_pem(context: ssl.SSLContext, pem: str) -> None:
     try:
         context.load_verify_locations(cadata=pem)
     except (ssl.SSLError, ValueError, TypeError):
@@ -55,9 +88,12 @@ def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
     if key := properties.get("ssl.keystore.key"):
         pem = _with_line_ends(key + properties.get("ssl.keystore.certificate.chain", ""))
     elif location := properties.get("ssl.keystore.location"):
-        data = _read_pkcs12(location)
+        data = _read_store(location)
         if data is None:
             load_certificate(context, Path(location), Path(location), lambda: passphrase)
+            return
+        if data.startswith(jks.MAGICS):
+            _identify_with_jks(context, data, properties)
             return
         passphrase = secrets.token_hex()
         pem = _pkcs12_to_pem(data, "ssl.keystore", properties, passphrase)
@@ -66,12 +102,16 @@ def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
             key = properties.get("ssl.key.location", certificate)
             load_certificate(context, Path(certificate), Path(key), lambda: passphrase)
         return
+    _load_chain(context, pem, passphrase)
+
+
+def _load_chain(context: ssl.SSLContext, pem: str, passphrase: str, key_path: str | None = None) -> None:
     with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:  # `ssl` reads keys only from files
         file.write(pem)
         file.flush()
         try:
-            context.load_cert_chain(file.name, password=lambda: passphrase)
-        except ssl.SSLError:
+            context.load_cert_chain(file.name, key_path, lambda: passphrase)
+        except OSError:
             raise ValueError(
                 "the keystore needs a private key and its certificate: check them, and ssl.key.password"
             ) from None
@@ -82,20 +122,87 @@ def _with_line_ends(text: str) -> str:
     return "".join("\n".join((begin, *body.split(), end, "")) for begin, body, end in _PEM_BLOCK.findall(text))
 
 
-def _read_pkcs12(location: str) -> bytes | None:
-    """The contents of a PKCS12 store; None for a file that may be PEM."""
+def _read_store(location: str) -> bytes | None:
+    """The contents of a JKS or PKCS12 store; None for a file that may be PEM."""
     try:
         with open(location, "rb") as file:
-            data = file.read(SIZE_MAX)
+            data = file.read(SIZE_MAX + 1)
     except OSError as exc:
         raise ValueError(f"{location} cannot be read: {exc.strerror}") from None
-    if data.startswith(_JKS):
-        converted = shlex.quote(str(Path(location).with_suffix(".converted.p12")))
-        raise ValueError(
-            f"{location} is a JKS store, which only Java reads; convert it, and name the new file: keytool "
-            f"-importkeystore -srckeystore {shlex.quote(location)} -destkeystore {converted} -deststoretype PKCS12"
-        )
-    return data if _PKCS12.match(data) else None
+    head = _PKCS12.match(data)
+    if head is None and not data.startswith(jks.MAGICS):
+        return None
+    if len(data) > SIZE_MAX:
+        raise ValueError(f"{location} has more than {SIZE_MAX} bytes: use a store with only the entries for Kafka")
+    if head is not None and len(data) < head.end(1) + int.from_bytes(head[1][1:]):
+        raise ValueError(f"{location} is truncated: copy it again, as a binary file")
+    return data
+
+
+def _conversion(location: str) -> str:
+    """The command that copies a store into a new one of the type PKCS12."""
+    converted = shlex.quote(str(Path(location).with_suffix(".converted.p12")))
+    source = shlex.quote(location)
+    return f"keytool -importkeystore -srckeystore {source} -destkeystore {converted} -deststoretype PKCS12"
+
+
+def _warn_of_several_keys(location: str, used: str) -> None:
+    """Java chooses a key by the CAs that the server names in the handshake, but `ssl` does not reveal those."""
+    logger.warning(
+        f"{location} has several keys, and only the first is used, that of {printable(used[:200])}. For another one, "
+        f"copy it into a store of its own, and name that: {_conversion(location)} -srcalias ALIAS"
+    )
+
+
+@contextmanager
+def _jks_errors(location: str, password_key: str) -> Iterator[None]:
+    try:
+        yield
+    except jks.WrongPasswordError as exc:
+        raise ValueError(f"{location} {exc}: check {password_key}") from None
+    except jks.UnsupportedError as exc:
+        raise ValueError(f"{location} {exc}; convert it, and name the new file: {_conversion(location)}") from None
+    except ValueError as exc:
+        raise ValueError(f"{location} {exc}") from None
+
+
+def _jks_entries(data: bytes, store: str, properties: Mapping[str, str]) -> list[jks.Entry]:
+    with _jks_errors(properties[f"{store}.location"], f"{store}.password"):
+        return jks.read_entries(data, properties.get(f"{store}.password", ""))
+
+
+def _identify_with_jks(context: ssl.SSLContext, data: bytes, properties: Mapping[str, str]) -> None:
+    location = properties["ssl.keystore.location"]
+    entries = [one for one in _jks_entries(data, "ssl.keystore", properties) if one.protected_key]
+    if not entries:  # Java accepts this, and some files name their truststore twice.
+        logger.warning(f"{location} has no private key, so no client certificate is sent")
+        return
+    entry = entries[0]
+    if len(entries) > 1:
+        _warn_of_several_keys(location, entry.alias)
+    password = properties.get("ssl.key.password") or properties.get("ssl.keystore.password", "")
+    with _jks_errors(location, "ssl.key.password, whose default is ssl.keystore.password"):
+        key = jks.decrypt_key(entry.protected_key or b"", password)
+    # The plain key must not reach a disk. The buffer of a pipe takes a key of `jks.KEY_SIZE_MAX` without blocking.
+    read_end, write_end = os.pipe()
+    with open(read_end, "rb"):
+        with open(write_end, "w", encoding="ascii") as pipe:
+            pipe.write(_as_pem("PRIVATE KEY", [key]))
+        _load_chain(context, _as_pem("CERTIFICATE", entry.certificates), "", f"/dev/fd/{read_end}")
+
+
+def _as_pem(label: str, values: Iterable[bytes]) -> str:
+    return "".join(f"-----BEGIN {label}-----\n{encodebytes(one).decode()}-----END {label}-----\n" for one in values)
+
+
+def _issuers_of(certificate: "Certificate", others: Iterable["Certificate"]) -> list["Certificate"]:
+    """The chain above a certificate. A broker refuses a chain that also has the certificates of another key."""
+    by_subject = {one.subject: one for one in others}
+    chain = []
+    while certificate.issuer != certificate.subject and certificate.issuer in by_subject:
+        certificate = by_subject.pop(certificate.issuer)
+        chain.append(certificate)
+    return chain
 
 
 def _pkcs12_to_pem(data: bytes, store: str, properties: Mapping[str, str], passphrase: str | None) -> str:
@@ -112,6 +219,9 @@ def _pkcs12_to_pem(data: bytes, store: str, properties: Mapping[str, str], passp
         key, own, others = pkcs12.load_key_and_certificates(data, password)
     except ValueError:
         raise ValueError(f"{properties[f'{store}.location']} cannot be opened: check {store}.password") from None
+    if passphrase is not None and own is not None and data.count(_KEY_BAG) > 1:
+        _warn_of_several_keys(properties[f"{store}.location"], own.subject.rfc4514_string())
+        others = _issuers_of(own, others)
     encoding = serialization.Encoding.PEM
     parts = [one.public_bytes(encoding) for one in (own, *others) if one is not None]
     if passphrase is not None and key is not None:
