@@ -3,7 +3,7 @@
 import pytest
 
 from yakt.ops.reassign.model import LogDir
-from yakt.ops.reassign.volumes import as_one_directory, volumes_of
+from yakt.ops.reassign.volumes import SharedVolumes, as_one_directory, volumes_of
 
 GIB = 1 << 30
 
@@ -41,3 +41,29 @@ def test_an_empty_broker_is_like_the_others_if_those_agree():
 def test_a_volume_takes_replicas_although_one_of_its_directories_is_cordoned():
     first, second = directories((30, 40), (30, 40))
     assert as_one_directory([first._replace(is_cordoned=True), second]).takes_replicas
+
+
+@pytest.mark.parametrize(
+    ("verdicts", "volumes", "is_settled"),
+    [
+        ("?", 1, False),
+        ("2??", 1, False),
+        ("22??", 2, False),
+        ("111122", 1, False),
+        ("2211", 1, False),
+        ("1" * 9, 1, True),
+    ],
+)
+def test_one_misleading_measurement_does_not_change_the_volumes(verdicts, volumes, is_settled):
+    figures = {"?": (0, 95), "1": (30, 40), "2": (30, 70)}
+    sharing = SharedVolumes()
+    for verdict in verdicts:
+        sharing.measure(found := directories(*[figures[verdict]] * 2), has_all_sizes=True)
+    assert (len(sharing.group(found)), sharing.is_settled) == (volumes, is_settled)
+
+
+def test_the_sizes_of_only_some_replicas_do_not_join_two_disks():
+    sharing = SharedVolumes()
+    for pairs in [[(30, 70), (30, 70)]] * 2 + [[(5, 70), (0, 70)]] * 5:
+        sharing.measure(found := directories(*pairs), has_all_sizes=False)
+    assert len(sharing.group(found)) == 2

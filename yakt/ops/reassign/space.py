@@ -37,7 +37,10 @@ def format_size(count: int) -> str:
 
 
 class Forecast:
-    """The outcome of these moves. A broker that is missing from `log_dirs` is not checked."""
+    """The outcome of these moves. A broker that is missing from `log_dirs` is not checked.
+
+    `volumes` is the result of `volumes_of`, if several of the `log_dirs` can share their room.
+    """
 
     def __init__(
         self,
@@ -45,7 +48,14 @@ class Forecast:
         sizes: Mapping[PartitionName, int],
         log_dirs: Mapping[int, Sequence[LogDir]],
         max_use: float,
+        volumes: Mapping[int, Sequence[Sequence[LogDir]]] | None = None,
     ) -> None:
+        self._sharing = {
+            (broker, one.path): [other.path for other in volume]
+            for broker, own in (volumes or {}).items()
+            for volume in own
+            for one in volume
+        }
         self._sizes, self._log_dirs, self._max_use = sizes, log_dirs, max_use
         self._room: dict[tuple[int, str], int] = {}
         self.paths: dict[tuple[PartitionName, int], str] = {}
@@ -92,11 +102,17 @@ class Forecast:
                     return False
                 chosen[broker] = min(fitting) if packs_tightly else max(fitting)
         for broker, (room, path) in chosen.items():
-            self._room[broker, path], self.paths[name, broker] = room, path
+            self._set_room(broker, path, room)
+            self.paths[name, broker] = path
         for broker in set(entry.was or ()).difference(entry.replicas):
             for one in self._log_dirs.get(broker, ()):
-                self._room[broker, one.path] += one.sizes.get(name, 0)
+                if name in one.sizes:
+                    self._set_room(broker, one.path, self._room[broker, one.path] + one.sizes[name])
         return True
+
+    def _set_room(self, broker: int, path: str, room: int) -> None:
+        for one in self._sharing.get((broker, path), (path,)):
+            self._room[broker, one] = room
 
     def _options(self, entry: Entry, broker: int) -> list[tuple[int, str]]:
         """The room that would be left in each possible directory, with its path."""

@@ -1,10 +1,13 @@
-"""Finds the log directories that share a volume, so that a plan counts its capacity and its free space once. Pure.
+"""Finds the log directories that share a volume, so that its capacity and its free space count once. Pure.
 
 Kafka does not name volumes. Directories on one volume report the same total and free bytes, but so do equal disks that
 are equally full. Mistaking those for one would halve a broker's capacity, so equal figures are not enough: the sizes of
 the logs must also show that the used space of one directory includes the logs of the other.
 
 A new broker has no logs that could show this. It is taken to be set up like the other brokers with the same paths.
+
+A plan has one measurement to go by (`volumes_of`). `apply` measures again and again, and adds up what the same rule
+says each time (`SharedVolumes`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,27 +21,54 @@ _RESERVED = 0.1
 """The fraction of a disk that may be unusable even without logs. By default, ext4 reserves half of this."""
 _ROUNDING_BYTES = 1 << 20
 """Logs that differ by less than this may occupy the same number of blocks."""
+_APART, _SETTLED = -2, 5
+"""The score at which two directories count as separate disks, and the bound of scores in both directions."""
+
+_Pair = frozenset[str]
 
 
 def volumes_of(log_dirs: Mapping[int, Sequence[LogDir]]) -> dict[int, list[list[LogDir]]]:
     """The directories of each broker, grouped by volume. `log_dirs` must have the sizes of all replicas."""
-    verdicts = {
-        (broker, frozenset((first.path, second.path))): _are_on_one_volume(first, second)
-        for broker, own in log_dirs.items()
-        for first, second in combinations(own, 2)
-        if first.total_bytes and second.total_bytes
-    }
-    usual = {paths for (_, paths), verdict in verdicts.items() if verdict}
-    usual -= {paths for (_, paths), verdict in verdicts.items() if verdict is False}
-    groups = {broker: {one.path: frozenset([one.path]) for one in own} for broker, own in log_dirs.items()}
-    for (broker, paths), verdict in verdicts.items():
-        if verdict or paths in usual:
-            joined = frozenset(member for path in paths for member in groups[broker][path])
-            groups[broker].update(dict.fromkeys(joined, joined))
+    verdicts = {broker: _verdicts(own) for broker, own in log_dirs.items()}
+    usual = {pair for own in verdicts.values() for pair, verdict in own.items() if verdict}
+    usual -= {pair for own in verdicts.values() for pair, verdict in own.items() if verdict is False}
     return {
-        broker: [[one for one in own if one.path in paths] for paths in dict.fromkeys(groups[broker].values())]
+        broker: _grouped(own, [pair for pair, verdict in verdicts[broker].items() if verdict or pair in usual])
         for broker, own in log_dirs.items()
     }
+
+
+class SharedVolumes:
+    """The volumes of one broker, as repeated measurements show them.
+
+    A single measurement can mislead while replicas are copied. A fast copy changes the free space of a volume between
+    the figures of two directories, and the free space of two disks is equal at the moment when one overtakes the other.
+    So each pair of directories has a score, which a verdict raises or lowers by one.
+
+    Unlike a plan, `apply` counts a doubtful pair as one volume, because the other mistake fills a disk. That costs
+    little: the first copy to one of two disks shows them to be separate.
+    """
+
+    def __init__(self) -> None:
+        self._scores: dict[_Pair, int] = {}
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the next measurement can do without the sizes of all replicas."""
+        return all(abs(score) == _SETTLED for score in self._scores.values())
+
+    def measure(self, directories: Sequence[LogDir], *, has_all_sizes: bool) -> None:
+        """Take in a measurement. Without the sizes of all replicas, it can only show that disks are separate."""
+        totals = {one.path: one.total_bytes for one in directories}
+        earlier, self._scores = self._scores, {}
+        for pair, verdict in _verdicts(directories).items():
+            if len({totals[path] for path in pair}) == 1:
+                vote = -1 if verdict is False else int(bool(verdict) and has_all_sizes)
+                self._scores[pair] = max(-_SETTLED, min(earlier.get(pair, 0) + vote, _SETTLED))
+
+    def group(self, directories: Sequence[LogDir]) -> list[list[LogDir]]:
+        """The directories of the last measurement, grouped by the volume that they may share."""
+        return _grouped(directories, [pair for pair, score in self._scores.items() if score > _APART])
 
 
 def as_one_directory(volume: Sequence[LogDir]) -> LogDir:
@@ -47,6 +77,19 @@ def as_one_directory(volume: Sequence[LogDir]) -> LogDir:
         return volume[0]
     sizes = {name: size for one in volume for name, size in one.sizes.items()}
     return max(volume, key=lambda one: one.takes_replicas)._replace(sizes=sizes)
+
+
+def _verdicts(directories: Sequence[LogDir]) -> dict[_Pair, bool | None]:
+    pairs = combinations([one for one in directories if one.total_bytes], 2)
+    return {frozenset((first.path, second.path)): _are_on_one_volume(first, second) for first, second in pairs}
+
+
+def _grouped(directories: Sequence[LogDir], sharing: Sequence[_Pair]) -> list[list[LogDir]]:
+    groups = {one.path: frozenset([one.path]) for one in directories}
+    for pair in sharing:
+        joined = frozenset(member for path in pair for member in groups[path])
+        groups.update(dict.fromkeys(joined, joined))
+    return [[one for one in directories if one.path in paths] for paths in dict.fromkeys(groups.values())]
 
 
 def _are_on_one_volume(first: LogDir, second: LogDir) -> bool | None:

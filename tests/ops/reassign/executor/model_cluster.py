@@ -23,10 +23,10 @@ from yakt.ops.brokers.admin import (
     Resource,
     TopicState,
 )
+from yakt.ops.brokers.model import LIST_KEYS, RATE_KEYS
 from yakt.ops.reassign import plan_file, sources
 from yakt.ops.reassign.executor.applying import Application
 from yakt.ops.reassign.executor.cancelling import cancel
-from yakt.ops.reassign.executor.ledger import LIST_KEYS, RATE_KEYS
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.model import Broker, Entry, Plan
 from yakt.ops.reassign.planner import planning
@@ -164,6 +164,9 @@ class ModelCluster:
 
     def __post_init__(self):
         self.registered = set(self.live)
+        self.demoted = set()
+        self.with_one_volume = set()
+        """The brokers whose directories all share their space."""
         self.cordoned, self.refusals, self.voters = set(), {}, [100]
         self.disks, self.preferred_disks, self.produced = {}, {}, {}
         self.topics, self.ids, self.configs, self.moving = {}, {}, {}, {}
@@ -189,7 +192,8 @@ class ModelCluster:
         return list(self.disks[broker].values())
 
     def used(self, broker, disk):
-        return disk.other + sum(self._size_at(broker, name) for name in disk.logs)
+        volume = self.disks[broker].values() if broker in self.with_one_volume else [disk]
+        return sum(one.other + sum(self._size_at(broker, name) for name in one.logs) for one in volume)
 
     def delete(self, topic):
         self.catch_up()
@@ -285,10 +289,14 @@ class ModelCluster:
 
     async def elect_preferred(self, partitions):
         await self._request()
+        declined = {}
         for topic, number in partitions:
             if topic in self.topics and (partition := self.topics[topic][number]).replicas[0] in partition.isr:
-                self.change(topic, number, leader=partition.replicas[0])
-        return {}
+                if partition.replicas[0] in (partition.leader, *self.demoted):
+                    declined[topic, number] = Failure(ErrorCode.ELECTION_NOT_NEEDED)
+                else:
+                    self.change(topic, number, leader=partition.replicas[0])
+        return declined
 
     async def describe_configs(self, resources, keys):
         await self._request()

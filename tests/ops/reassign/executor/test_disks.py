@@ -52,19 +52,80 @@ async def test_the_space_of_several_disks_is_not_added_up(kafka, path):
         await apply(kafka, path)
 
 
-async def test_two_directories_on_one_volume_do_not_get_its_room_twice(kafka, path, monkeypatch):
-    disks, used = kafka.mount(2, 100 * K, 100 * K), kafka.used
-    monkeypatch.setattr(kafka, "used", lambda broker, _: sum(used(broker, disk) for disk in disks))
+async def test_two_directories_on_one_volume_do_not_get_its_room_twice(kafka, path):
+    disks = kafka.mount(2, 100 * K, 100 * K)
+    kafka.with_one_volume = {2}
     kafka.speed = 10**9
     move_to_broker_2(kafka, path, 60 * K, 60 * K)
     assert (await apply(kafka, path)).of("ok") == [{"done": 1, "skipped": 1, "remaining": 0}]
     assert not any(disk.is_failed for disk in disks)
 
 
-async def test_a_plan_counts_a_volume_with_two_directories_once(kafka, path, monkeypatch):
-    kafka.live, used = {1, 2}, kafka.used
+@pytest.mark.parametrize("is_resumed", [False, True])
+@pytest.mark.parametrize("is_shared", [False, True])
+async def test_running_copies_are_added_up_only_on_a_shared_volume(kafka, path, nursery, is_shared, is_resumed):
+    disks = kafka.mount(2, *[100 * K] * 4)
+    kafka.with_one_volume = {2} if is_shared else set()
+    kafka.speed = 6 * K
+    move_to_broker_2(kafka, path, *[20 * K] * 4)
+    later(nursery, 0.5, lambda: setattr(disks[0], "other", 40 * K))
+    if is_resumed:
+        await apply_for(0.4, kafka, path, per_broker=4)
+    run = await apply(kafka, path, per_broker=4)
+    assert not any(disk.is_failed for disk in disks)
+    assert (kafka.most_into, len(run.of("skipped"))) == (4, 2 if is_shared else 0)
+
+
+async def test_running_copies_to_one_directory_are_added_up(kafka, path, nursery):
+    [disk] = kafka.mount(2, 100 * K)
+    kafka.speed = 12 * K
+    move_to_broker_2(kafka, path, 40 * K, 40 * K)
+    later(nursery, 0.5, lambda: setattr(disk, "other", 30 * K))
+    assert len((await apply_for(1.6, kafka, path)).of("skipped")) == 1  # So far, either copy alone would fit.
+
+
+async def test_apply_refuses_what_plan_refuses_on_a_shared_volume(kafka, path):
+    kafka.mount(2, 100 * K, 100 * K)
+    kafka.with_one_volume = {2}
+    kafka.create("resident", [2], [2], size=20 * K)
+    move_to_broker_2(kafka, path, 30 * K, 30 * K)
+    with pytest.raises(YaktError, match="broker 2 lacks disk space"):
+        await apply(kafka, path)
+
+
+async def test_equal_disks_with_other_data_lose_no_copy_when_one_overtakes_the_other(kafka, path):
+    first, second = kafka.mount(2, 100 * K, 100 * K)
+    first.other, second.other = 30 * K, 35 * K
+    kafka.create("resident", [2], [2], size=12 * K)
+    move_to_broker_2(kafka, path, 45 * K, 45 * K)
+
+    async def equalize_for_a_moment():
+        await trio.sleep(6)
+        first.other += kafka.used(2, second) - kafka.used(2, first)
+        await trio.sleep(2)
+        first.other = 30 * K
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(equalize_for_a_moment)
+        assert ((await apply(kafka, path)).status, kafka.most_into) == (0, 2)
+
+
+async def test_a_cancellation_that_kafka_refuses_is_reported_and_repeated(kafka, path, nursery, monkeypatch):
+    [disk] = kafka.mount(2, 100 * K)
+    move_to_broker_2(kafka, path, 50 * K)
+    await apply_for(2, kafka, path)
+    disk.other = 60 * K
+    reassign = kafka._reassign
+    monkeypatch.setattr(kafka, "_reassign", lambda *_: Failure(ErrorCode.POLICY_VIOLATION))
+    later(nursery, 5, lambda: monkeypatch.setattr(kafka, "_reassign", reassign))
+    run = await apply(kafka, path)
+    assert "cannot be cancelled (POLICY_VIOLATION)" in run.reasons("waiting")["t0", 0]
+    assert (run.status, disk.is_failed, kafka.replicas("t0")) == (5, False, [[3, 1]])
+
+
+async def test_a_plan_counts_a_volume_with_two_directories_once(kafka, path):
+    kafka.live = kafka.with_one_volume = {1, 2}
     kafka.mount(1, 100 * K), kafka.mount(2, 100 * K, 100 * K)
-    monkeypatch.setattr(kafka, "used", lambda broker, _: sum(used(broker, one) for one in kafka.disks[broker].values()))
     kafka.create("logs", *[[1], [2]] * 6, size=10 * K)
     assert not (await plan_for(kafka, path, balance_bytes=True)).entries
     with pytest.raises(YaktError, match="broker 2 lacks disk space"):

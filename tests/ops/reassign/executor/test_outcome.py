@@ -82,3 +82,24 @@ async def test_a_drained_voter_may_be_stopped_only_after_it_has_left_the_quorum(
     assert await drained() == (None, True)
     kafka.refusals["quorum"] = Failure(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     assert await drained() == (None, False)
+
+
+async def test_a_preferred_leader_that_the_controller_has_demoted_is_not_awaited(kafka, path):
+    kafka.demoted = {3}
+    kafka.create("logs", [1, 2])
+    kafka.plan(path, {("logs", 0): [3, 1]})
+    run = await apply_for(10, kafka, path)
+    assert (run.status, run.of("unelected"), kafka.topics["logs"][0].leader) == (0, [], 1)
+
+
+@pytest.mark.parametrize("replicas", [[1, 2], [1, 2, 3]])
+async def test_a_plan_to_demote_names_a_successor_that_the_controller_has_demoted(kafka, path, replicas):
+    kafka.demoted = {2}
+    kafka.create("logs", replicas)
+    kafka.plan(path, {("logs", 0): [*replicas[1:], 1]}, demote=(1,))
+    run = await apply(kafka, path)
+    if len(replicas) == 3:
+        assert (run.status, "another plan with --demote 1,2" in run.of("demoted")[0]["msg"]) == (5, True)
+        await plan_for(kafka, path, demote={1, 2})
+        run = await apply(kafka, path)
+    assert (run.status, kafka.topics["logs"][0].leader) == (0, 3 if len(replicas) == 3 else 1)

@@ -125,9 +125,10 @@ class Application:
 
     async def _measure(self, entries: Collection[Entry], seen: Observation, *, with_old: bool = False) -> LogDirs:
         wanted = partitions_to_measure(entries, seen, with_old=with_old)
-        log_dirs = await self._admin.describe_log_dirs(wanted, with_failed=True)
+        complete = self._disks.needing_all_sizes(entries, wanted)
+        log_dirs = await self._admin.describe_log_dirs({**wanted, **dict.fromkeys(complete)}, with_failed=True)
         self._meter.measure(entries, seen, log_dirs, trio.current_time())
-        self._report.warnings(self._disks.measure(log_dirs))
+        self._report.warnings(self._disks.measure(log_dirs, complete))
         return log_dirs
 
     async def _known_brokers(self, waiting: Sequence[Entry], metadata: Metadata) -> set[int]:

@@ -2,7 +2,7 @@
 
 Left to itself, a broker takes the directory with the fewest logs, however full it is (`LogManager.nextLogDirs`).
 
-The *room* of a directory is what can be added until `--max-disk-use`, less what our running copies to it still need.
+The *room* of a volume is what can be added until `--max-disk-use`, less what our running copies to it still need.
 A move starts only if it fits into that room. Partitions grow, and others write to the disk too, so the room can become
 negative later. The copy is then given up at once: a fast copy could get from the limit to a full disk between two
 measurements.
@@ -17,6 +17,7 @@ from yakt.ops.reassign.executor.meter import LogDirs, Meter
 from yakt.ops.reassign.executor.states import Observation, copying_brokers
 from yakt.ops.reassign.model import Entry, LogDir, PartitionName, name_of, named_directory, new_brokers
 from yakt.ops.reassign.space import Forecast, directories_for, room_in
+from yakt.ops.reassign.volumes import SharedVolumes, volumes_of
 
 MORE_SPACE = (
     "free some space or raise --max-disk-use, and run apply again; or create a new plan with --bootstrap-server, "
@@ -38,6 +39,8 @@ class Disks:
         self._meter = meter
         self._max_use = max_use
         self.directories: dict[int, list[LogDir]] = {}
+        self._sharing: defaultdict[int, SharedVolumes] = defaultdict(SharedVolumes)
+        self._volumes: dict[int, list[list[LogDir]]] = {}
         self._silent: set[int] = set()
         """The brokers that have answered before, but not the last time."""
         self._copies: defaultdict[int, dict[PartitionName, str]] = defaultdict(dict)
@@ -46,7 +49,13 @@ class Disks:
         """The directory and the bytes that the forecast has set aside for each copy that has not started."""
         self._booked: Counter[tuple[int, str]] = Counter()
 
-    def measure(self, log_dirs: LogDirs) -> list[str]:
+    def needing_all_sizes(self, entries: Iterable[Entry], asked: Iterable[int]) -> set[int]:
+        """Those of the `asked` brokers that must list all their replicas, to show which directories share a volume."""
+        targets = {broker for entry in entries for broker in new_brokers(entry)}
+        unsettled = {broker for broker in targets if not self._sharing[broker].is_settled}
+        return {broker for broker in asked if broker not in self.directories or broker in unsettled}
+
+    def measure(self, log_dirs: LogDirs, with_all_sizes: Collection[int]) -> list[str]:
         """Take in answers that include all running copies. Returns warnings about what has changed."""
         warnings = []
         for broker, found in log_dirs.items():
@@ -58,6 +67,8 @@ class Disks:
             known_failures = self.failed_paths(broker)
             self._silent.discard(broker)
             self.directories[broker] = found
+            self._sharing[broker].measure(found, has_all_sizes=broker in with_all_sizes)
+            self._volumes[broker] = self._sharing[broker].group(found)
             for one in found:
                 if one.is_failed and one.path not in known_failures:
                     warnings.append(f"log directory {one.path} of broker {broker} has failed, and gets no replicas")
@@ -71,7 +82,7 @@ class Disks:
 
     def book(self, entries: Iterable[Entry]) -> Forecast:
         """Set space aside for all moves, so that a small one does not take the only disk that fits a later one."""
-        forecast = Forecast(entries, self._meter.sizes, self.directories, self._max_use)
+        forecast = Forecast(entries, self._meter.sizes, self.directories, self._max_use, volumes_of(self.directories))
         for (name, broker), path in forecast.paths.items():
             self._bookings[name, broker] = path, self._meter.size_of(name)
             self._booked[broker, path] += self._meter.size_of(name)
@@ -130,20 +141,20 @@ class Disks:
             for broker in copying_brokers(entry, seen):
                 by_disk[broker, self._copies[broker].get(name_of(entry))].append(entry)
         found = {}
-        for broker, directories in self.directories.items():
-            for one in directories:
-                copies, subject = by_disk[broker, one.path], f"log directory {one.path} of broker {broker}"
-                if one.is_failed:
-                    # The broker keeps these partitions offline, and refuses them in its other directories too.
-                    advice = f"create a new plan with --avoid {broker}"
-                    found.update(dict.fromkeys(copies, f"{subject} has failed: {advice}"))
-                    continue
+        for broker, volumes in self._volumes.items():
+            for volume in volumes:
+                copies = [(entry, one) for one in volume for entry in by_disk[broker, one.path]]
                 # The copies that are nearest to their end keep the room.
-                room = room_in(one, self._max_use)
-                for need, index in sorted((self._need(name_of(entry), one), n) for n, entry in enumerate(copies)):
-                    room -= need
-                    if room < 0:
-                        found[copies[index]] = f"{subject} would pass --max-disk-use {self._max_use:g}: {MORE_SPACE}"
+                copies.sort(key=lambda copy: self._need(name_of(copy[0]), copy[1]))
+                needed = 0
+                for entry, one in copies:
+                    subject = f"log directory {one.path} of broker {broker}"
+                    needed += self._need(name_of(entry), one)
+                    if one.is_failed:
+                        # The broker keeps these partitions offline, and refuses them in its other directories too.
+                        found[entry] = f"{subject} has failed: create a new plan with --avoid {broker}"
+                    elif needed > room_in(one, self._max_use):
+                        found[entry] = f"{subject} would pass --max-disk-use {self._max_use:g}: {MORE_SPACE}"
         return found
 
     def _need(self, name: PartitionName, directory: LogDir) -> int:
@@ -153,8 +164,8 @@ class Disks:
         return sum(self._need(name, directory) for name, path in self._copies[broker].items() if path == directory.path)
 
     def _fits(self, name: PartitionName, broker: int, directory: LogDir) -> bool:
-        neighbours = (one for one in self.directories[broker] if _may_share_volume(one, directory))
-        running = sum(self._running_need(broker, one) for one in neighbours)
+        [volume] = (own for own in self._volumes[broker] if any(one.path == directory.path for one in own))
+        running = sum(self._running_need(broker, one) for one in volume)
         return running + self._need(name, directory) <= room_in(directory, self._max_use)
 
     def _roomiest(self, name: PartitionName, broker: int, options: Iterable[LogDir]) -> str:
@@ -165,12 +176,3 @@ class Disks:
             return room_in(one, self._max_use) - self._running_need(broker, one) - for_others
 
         return max(options, key=room).path
-
-
-def _may_share_volume(first: LogDir, second: LogDir) -> bool:
-    """Kafka does not name volumes, but directories on the same one report the same figures, a moment apart.
-
-    Mistaking two disks for one only makes a move wait until their figures differ, or until the other copy has ended.
-    """
-    difference = abs((first.usable_bytes or 0) - (second.usable_bytes or 0))
-    return first.total_bytes == second.total_bytes and difference <= (first.total_bytes or 0) / 100
