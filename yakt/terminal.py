@@ -52,7 +52,12 @@ class Keyboard:
         if self._is_pollable:
             try:
                 await trio.lowlevel.wait_readable(_STDIN)
-            except PermissionError:  # epoll refuses a file and /dev/null: reading them does not block
+            except OSError:
+                # epoll refuses files and /dev/null with EPERM, and kqueue refuses /dev/null with EINVAL. Reading those
+                # does not block. Reading a terminal would, and kqueue refuses /dev/tty too.
+                if os.isatty(_STDIN):
+                    self._is_open = False
+                    return b""
                 self._is_pollable = False
         await trio.lowlevel.checkpoint()
         try:
@@ -85,4 +90,7 @@ def _decode(line: bytes) -> str:
 
 def _is_in_foreground() -> bool:
     """Whether reading is allowed: a background job that reads from its terminal is suspended (SIGTTIN)."""
-    return not os.isatty(_STDIN) or os.tcgetpgrp(_STDIN) == os.getpgrp()
+    try:
+        return not os.isatty(_STDIN) or os.tcgetpgrp(_STDIN) == os.getpgrp()
+    except OSError:  # after setsid, the terminal and what is typed there belong to another session
+        return False

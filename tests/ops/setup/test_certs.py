@@ -1,7 +1,9 @@
 """`yakt certs`: what it makes can be used, is not readable by others, and is never overwritten."""
 
+import os
 import shutil
 import ssl
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -113,3 +115,19 @@ def test_renew_leaves_alone_what_the_authority_has_not_signed(
     assert (ours / "node1.pem").read_text().count("BEGIN CERTIFICATE") == 2
     assert credentials(ours, "node1").dns_names == ["host1"]
     assert f"eve.key: not renewed, because another CA has signed {ours}/eve.pem" in capsys.readouterr().out
+
+
+def test_curves_are_named_with_an_openssl_that_would_write_out_their_parameters(tmp_path, monkeypatch):
+    """The script gives OpenSSL the default of macOS's LibreSSL."""
+    openssl = shutil.which("openssl") or pytest.skip("openssl is not installed")
+    script = tmp_path / "openssl"
+    script.write_text(
+        "#!/bin/sh\n"
+        'case "$*" in *ec_param_enc*) ;; *-newkey*) set -- "$@" -pkeyopt ec_param_enc:explicit ;; esac\n'
+        f'exec {openssl} "$@"\n'
+    )
+    script.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    assert main(["certs", "new", str(tmp_path / "certs"), "1=host1"]) == 0
+    for name in ("ca.pem", "node1.pem"):
+        assert b"prime256v1" in subprocess.check_output([openssl, "x509", "-text", "-in", tmp_path / "certs" / name])

@@ -23,7 +23,8 @@ from yakt.net.pem_files import certificates_in
 DAYS = 365
 AUTHORITY_DAYS = 3650
 AUTHORITY = "ca"
-_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
+_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-pkeyopt", "ec_param_enc:named_curve", "-nodes")
+"""Unless it is told to name the curve, LibreSSL writes out the curve's parameters, which TLS clients refuse."""
 _CLUSTER_ID = re.compile(r"[A-Za-z0-9_-]{1,22}")
 _USER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 _SERVER_FILE = re.compile(r"(node|broker)([0-9]+)")
