@@ -8,11 +8,11 @@ from yakt.metadata.answers import Result
 from yakt.net.address import Address
 
 
-@attrs.define(eq=False, kw_only=True)
+@attrs.define(eq=False)
 class Session(SimulatedBroker):
     """`previous_epoch` is the broker epoch of the last clean shutdown (KIP-966), or None after a crash."""
 
-    address: Address
+    address: Address = attrs.field(kw_only=True)  # on the class, attrs before 25.4 applies it to inherited fields too
     previous_epoch: int | None = None
 
     @property
