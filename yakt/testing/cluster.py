@@ -322,14 +322,25 @@ class KafkaCluster:
         """Stop replication to these brokers until `start`. They still respond, but leave the ISRs as followers."""
         self._order("lag", ids)
 
-    def fail(self, *ids: int | Iterable[int], api: str, error: str, count: int = 1) -> None:
+    def fail(
+        self,
+        *ids: int | Iterable[int],
+        api: str,
+        error: str | None = None,
+        count: int = 1,
+        topic: str | None = None,
+        delay: float = 0,
+    ) -> None:
         """Fail the next `count` requests of an API, counted across these brokers (by default, all brokers).
 
         `api` and `error` are Kafka's names, such as "Produce" and "NOT_ENOUGH_REPLICAS"; the failed requests have no
         effect. With the error "disconnect" they take effect, but the connection closes before the response. A `count`
-        of 0 cancels earlier calls for the API.
+        of 0 cancels earlier calls for the API, or with `topic` only those for that topic.
+
+        With `topic`, only requests about that topic count, and their other topics get no error. `delay` holds back the
+        response for that many seconds; without an `error`, the request itself takes effect at once.
         """
-        self._ask("fail()", "fail", _flat(ids) if ids else self.broker_ids, api, error, count)
+        self._ask("fail()", "fail", _flat(ids) if ids else self.broker_ids, api, error, count, topic, delay)
 
     def logs(self, lines: int = LOG_LINES) -> str:
         """The last lines of the nodes' logs and of the brokers' log, which names the requests that they refused."""

@@ -73,9 +73,10 @@ class _Orders:
             case ["order", action, ids, wait]:
                 _report(f"order: {action} {' '.join(map(str, ids))}")
                 await self._order(action, ids, wait)
-            case ["fail", ids, str(api), str(error), int(count)]:
-                _report(f"order: fail {' '.join(map(str, ids))} api={api} error={error} count={count}")
-                self.brokers.obey(fail_order(ids, api, error, count))
+            case ["fail", ids, str(api), str() | None as error, int(count), topic, int(delay) | float(delay)]:
+                order = fail_order(ids, api, error, count, topic=topic, delay_s=delay)
+                _report(f"order: fail {' '.join(map(str, ids))} {order.options}")
+                self.brokers.obey(order)
             case ["catch up"]:
                 await self.brokers.controller.catch_up()
             case ["settle"]:

@@ -54,6 +54,8 @@ CONSUMER_GROUP_HEARTBEAT = _offer(Api(68, "ConsumerGroupHeartbeat", 0, 1, 0, gro
 CONSUMER_GROUP_DESCRIBE = _offer(Api(69, "ConsumerGroupDescribe", 0, 1, 0, groups))
 LIST_CONFIG_RESOURCES = _offer(Api(74, "ListConfigResources", 0, 1, 0, descriptions))
 DESCRIBE_TOPIC_PARTITIONS = _offer(controller.DESCRIBE_TOPIC_PARTITIONS)
+SHARE_GROUP_HEARTBEAT = _offer(Api(76, "ShareGroupHeartbeat", 1, 1, 0, groups))
+"""Offered only to be refused. If this API is missing, librdkafka's share consumer waits without any error."""
 
 TRANSACTION_VERSION = "transaction.version"
 FEATURES = {"group.version": 1, TRANSACTION_VERSION: 1}
@@ -72,7 +74,7 @@ LEFT_OUT = {
     }.items()
     for key in keys
 }
-"""By the key of an API that is not offered: the feature that it belongs to."""
+"""By the key of an API that does not work here: the feature that it belongs to."""
 
 APIS.update(
     (key, api)

@@ -2,7 +2,7 @@
 
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NoReturn
 
 import attrs
@@ -20,6 +20,7 @@ from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.controller import Controller
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, Coordinators, StoredGroup, hash_of
 from yakt.lab.broker.errors import RequestError
+from yakt.lab.broker.first_sequences import FirstSequences
 from yakt.lab.broker.options import BrokerListener
 from yakt.lab.broker.partition import Partition
 from yakt.lab.broker.permissions import ERRORS, GROUP, TOPIC, TRANSACTIONAL_ID, rule_for
@@ -55,6 +56,7 @@ class Shared:
     on_deadline_change: Callable[[], None]
     """To be called when a group or a transaction may have an earlier deadline than before."""
     coordinators: Coordinators = attrs.Factory(Coordinators)
+    first_sequences: FirstSequences = attrs.Factory(FirstSequences)
     transactions: Transactions = attrs.field(init=False)
     addresses: dict[BrokerListener, dict[int, Address]] = attrs.Factory(dict)
     """For each listener, the address that each broker advertises."""
@@ -128,6 +130,8 @@ class Call:
     header: Header
     viewer: Viewer
     failure: ErrorCode | None = None
+    topic_failures: Mapping[str, ErrorCode] = attrs.Factory(dict)
+    """Takes the place of `failure` if only one topic of the request is to fail. `key` and `partition` raise it."""
 
     @property
     def version(self) -> int:
@@ -171,8 +175,15 @@ class Call:
             )
         return topic
 
+    def topic_name(self, name: str, topic_id: Uuid) -> str:
+        """The name of a topic that a request gives by name or by id. An unknown id has the empty name."""
+        topic = None if topic_id == ZERO_UUID else self.image.topic_by_id(topic_id)
+        return name if topic is None else topic.name
+
     def key(self, name: str, number: int, topic_id: Uuid = ZERO_UUID) -> PartitionKey:
         """The key of a partition that exists. Raises RequestError."""
+        if self.topic_failures and (code := self.topic_failures.get(self.topic_name(name, topic_id))):
+            raise RequestError(code)
         if self.viewer is not UNRESTRICTED:
             self.authorize(TOPIC, name if topic_id == ZERO_UUID else self.topic(name, topic_id).name)
         topic = self.topic(name, topic_id)

@@ -5,10 +5,12 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
+import attrs
 import msgspec
 import trio
 
 from yakt.errors import CodecError
+from yakt.ids import ZERO_UUID
 from yakt.kafka import codec
 from yakt.kafka.apis import BEFORE_LOGIN, Api
 from yakt.kafka.error_codes import ErrorCode
@@ -31,7 +33,7 @@ from yakt.lab.broker.handlers import (
     settings,
     transactions,
 )
-from yakt.lab.broker.orders import DISCONNECT, Failures
+from yakt.lab.broker.orders import DISCONNECT, INJECTED, TOPIC_FIELDS, Failures
 
 FORWARD_S = 60.0
 """How long a request waits for a controller, as at a real broker."""
@@ -75,6 +77,7 @@ HANDLERS: dict[Api, Callable[[Any, Call], Any]] = {
     apis.TXN_OFFSET_COMMIT: offsets.txn_offset_commit,
     apis.CONSUMER_GROUP_HEARTBEAT: consumer_groups.consumer_group_heartbeat,
     apis.CONSUMER_GROUP_DESCRIBE: consumer_groups.consumer_group_describe,
+    apis.SHARE_GROUP_HEARTBEAT: consumer_groups.share_group_heartbeat,
     apis.INIT_PRODUCER_ID: transactions.init_producer_id,
     apis.ADD_PARTITIONS_TO_TXN: transactions.add_partitions_to_txn,
     apis.ADD_OFFSETS_TO_TXN: transactions.add_offsets_to_txn,
@@ -100,7 +103,8 @@ async def answer(
         return None if said.error_code else said.auth_bytes
     if len(frame) >= _HEAD.size:
         key, version, correlation = _HEAD.unpack_from(frame)
-        if key in apis.LEFT_OUT:
+        is_offered = key in apis.APIS and version >= apis.APIS[key].min_version
+        if key in apis.LEFT_OUT and not is_offered:
             raise DisconnectError(shared.leave_out(apis.LEFT_OUT[key]))
         if key == apis.API_VERSIONS.key and version > apis.API_VERSIONS.max_version:
             api = apis.API_VERSIONS
@@ -118,12 +122,36 @@ async def answer(
         raise CodecError(f"a {header.api.name} request has {len(frame)} bytes, but {REQUEST_SIZE_MAX} are the limit")
     # Kafka ignores bytes after the body, and some releases of librdkafka send a few.
     body, end = header.api.request_codec(header.version).read(frame, header.body_at, len(frame))
-    failure = failures.take(broker_id, header.api)
-    call = Call(shared, broker_id, client, header, shared.viewer(client), None if failure == DISCONNECT else failure)
-    response = await (_forward(body, frame[:end], call) if header.api.is_forwardable else _handle(body, call))
+    call = Call(shared, broker_id, client, header, shared.viewer(client))
+    order = failures.find(broker_id, header.api, lambda topic: _has_topic(body, topic, call))
+    if order is None:
+        return await _respond(body, frame[:end], call)
+    failure = failures.take(broker_id, header.api, order.topic)
+    if isinstance(failure, ErrorCode):
+        if order.topic is None:
+            call = attrs.evolve(call, failure=failure)
+        else:
+            call = attrs.evolve(call, topic_failures={order.topic: failure})
+    response = await _respond(body, frame[:end], call)
+    await trio.sleep(order.delay_s)
     if failure == DISCONNECT:
         raise DisconnectError("the order `fail` has asked for it")
     return response
+
+
+async def _respond(body: Any, frame: bytes, call: Call) -> bytes | None:
+    return await (_forward(body, frame, call) if call.header.api.is_forwardable else _handle(body, call))
+
+
+def _has_topic(body: Any, topic: str, call: Call) -> bool:
+    """Whether a request is about this topic. A Metadata request without a list is about all topics."""
+    list_field, name_field = TOPIC_FIELDS[call.header.api]
+    entries = getattr(body, list_field)
+    if entries is None:
+        return call.image.topics.get(topic) is not None
+    return any(
+        call.topic_name(getattr(one, name_field), getattr(one, "topic_id", ZERO_UUID)) == topic for one in entries
+    )
 
 
 async def _handle(body: Any, call: Call) -> bytes | None:
@@ -142,7 +170,7 @@ async def _forward(body: Any, frame: bytes, call: Call) -> bytes:
             return await forwarded.forward(body, frame, call)
         refused = refusal(ErrorCode.REQUEST_TIMED_OUT, f"No controller has answered within {FORWARD_S:g} seconds.")
     else:
-        refused = refusal(call.failure, "The simulated broker was ordered to fail this request.")
+        refused = refusal(call.failure, INJECTED)
     api = call.header.api
     plan = CONTROLLER_HANDLERS[api.key](body, call.context())
     return codec.encode_response(call.header, error_response(api, plan if isinstance(plan, Plan) else None, refused))

@@ -7,9 +7,10 @@ from typing import Final, Literal, TypeAlias
 
 import attrs
 
-from yakt.kafka.apis import Api
+from yakt.kafka.apis import CREATE_TOPICS, Api
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.apis import APIS
+from yakt.lab.broker import apis
+from yakt.lab.broker.options import checked_topics
 from yakt.lab.sessions.orders import Action, Order, OrderError, read_brokers
 from yakt.lab.sessions.settings import RandomFloat, SwarmSettings
 
@@ -18,6 +19,23 @@ DISCONNECT: Final = "disconnect"
 Failure: TypeAlias = ErrorCode | Literal["disconnect"]
 FAILURES_MAX = 1000
 """Orders to fail that are not used up yet."""
+DELAY_MAX_S = 3600
+INJECTED = "The simulated broker was ordered to fail this request."
+TOPIC_FIELDS = {
+    apis.PRODUCE: ("topic_data", "name"),
+    apis.FETCH: ("topics", "topic"),
+    apis.METADATA: ("topics", "name"),
+    apis.LIST_OFFSETS: ("topics", "name"),
+    apis.OFFSET_FOR_LEADER_EPOCH: ("topics", "topic"),
+    apis.OFFSET_COMMIT: ("topics", "name"),
+    apis.OFFSET_DELETE: ("topics", "name"),
+    apis.TXN_OFFSET_COMMIT: ("topics", "name"),
+    apis.ADD_PARTITIONS_TO_TXN: ("topics", "name"),
+    apis.DELETE_RECORDS: ("topics", "name"),
+    apis.DESCRIBE_PRODUCERS: ("topics", "name"),
+    CREATE_TOPICS: ("topics", "name"),
+}
+"""The APIs that can fail for one topic: the field of a request that lists topics, and the field with each name."""
 
 HELP = """\
 Simulated brokers obey kill, stop, start, pause and resume too, and:
@@ -25,7 +43,8 @@ Simulated brokers obey kill, stop, start, pause and resume too, and:
 lag WHO     they answer but copy nothing, so they leave the ISRs; start ends that
 fail WHO api=Produce error=NOT_ENOUGH_REPLICAS count=2
             the next two such requests have no effect and get this error; with error=disconnect
-            they are carried out, and the connection closes instead of an answer; count=0 ends it
+            they are carried out, and the connection closes instead of an answer; count=0 ends it;
+            topic=NAME fails only that topic; delay=SECONDS answers late, with or without an error
 
 WHO is one or more of: an id (11), a range (11-13), all, rack=r2, any=2 (two random ones).
 With for=SECONDS after it, the order ends after that time."""
@@ -35,25 +54,69 @@ With for=SECONDS after it, the order ends after that time."""
 class FailOrder:
     """The next `count` requests of an API fail, at whichever of these brokers they arrive.
 
-    With a count of 0, earlier orders for this API no longer apply to these brokers.
+    With a `topic`, only requests about that topic count, and their other topics get no error. The response is held back
+    for `delay_s`. With a count of 0, earlier orders for this API (and topic, if given) no longer apply to the brokers.
     """
 
     ids: tuple[int, ...]
     api: Api
-    failure: Failure
+    failure: Failure | None
     count: int = 1
     for_s: float | None = None
+    topic: str | None = None
+    delay_s: float = 0
+
+    @property
+    def options(self) -> str:
+        """What fails and how, as it is typed."""
+        values = {
+            "api": self.api.name,
+            "error": getattr(self.failure, "name", self.failure),
+            "count": self.count,
+            "topic": self.topic,
+            "delay": f"{self.delay_s:g}" if self.delay_s else None,
+        }
+        return " ".join(f"{key}={value}" for key, value in values.items() if value is not None)
 
 
-def fail_order(ids: Sequence[int], api: str, error: str, count: int, for_s: float | None = None) -> FailOrder:
+def fail_order(
+    ids: Sequence[int],
+    api: str,
+    error: str | None,
+    count: int,
+    for_s: float | None = None,
+    *,
+    topic: str | None = None,
+    delay_s: float = 0,
+) -> FailOrder:
     """The order for an API and an error that have Kafka's names, in any case. Raises OrderError."""
-    by_name = {one.name: one for one in APIS.values()}
-    errors = [DISCONNECT, *(code.name for code in ErrorCode if code)]
     if count < 0:
         raise OrderError(f"count={count} is negative; it is the number of requests that fail")
+    if not 0 <= delay_s <= DELAY_MAX_S:
+        raise OrderError(f"delay={delay_s} is not a number of seconds from 0 to {DELAY_MAX_S}")
+    if count and error is None and not delay_s:
+        raise OrderError("fail needs an error or a delay, such as error=NOT_ENOUGH_REPLICAS or delay=2.5")
+    by_name = {one.name: one for one in apis.APIS.values()}
     found = by_name[_spelled(api, by_name, "API", "Produce")]
+    if topic is not None:
+        _check_topic(topic, found)
+    return FailOrder(tuple(ids), found, None if error is None else _failure(error), count, for_s, topic, delay_s)
+
+
+def _failure(error: str) -> Failure:
+    errors = [DISCONNECT, *(code.name for code in ErrorCode if code)]
     error = _spelled(error, errors, "error", "NOT_ENOUGH_REPLICAS or disconnect")
-    return FailOrder(tuple(ids), found, DISCONNECT if error == DISCONNECT else ErrorCode[error], count, for_s)
+    return DISCONNECT if error == DISCONNECT else ErrorCode[error]
+
+
+def _check_topic(topic: str, api: Api) -> None:
+    if api not in TOPIC_FIELDS:
+        names = ", ".join(one.name for one in TOPIC_FIELDS)
+        raise OrderError(f"{api.name} cannot fail for one topic; leave out topic=, or choose one of {names}")
+    try:
+        checked_topics([topic])
+    except ValueError as exc:
+        raise OrderError(f"topic: {exc}") from None
 
 
 def _spelled(word: str, names: Iterable[str], noun: str, example: str) -> str:
@@ -74,22 +137,29 @@ def read_order(text: str, settings: SwarmSettings, random: RandomFloat) -> Order
             return Order(action, *read_brokers(verb, words, settings, random, has_positions=False))
     if verb != "fail":
         return None
-    options = {"api": "", "error": "", "count": "1"}
+    options = {}
     others = []
     for word in words:
         key, _, value = word.partition("=")
-        if key.lower() in options:
+        if key.lower() in ("api", "error", "count", "topic", "delay"):
             options[key.lower()] = value
         else:
             others.append(word)
-    api, error, count = options.values()
-    if not (others and api and error and count.isascii() and count.isdigit() and len(count) < 10):
+    count = options.get("count", "1")
+    has_effect = options.get("error") or "delay" in options or count == "0"
+    if not (others and options.get("api") and has_effect and count.isascii() and count.isdigit() and len(count) < 10):
         raise OrderError(
-            "fail needs brokers, an API and an error, and may have a count; for instance: "
+            "fail needs brokers, an API and an error or a delay, and may have a count and a topic; for instance: "
             "fail all api=Produce error=NOT_ENOUGH_REPLICAS count=2"
         )
+    try:
+        delay_s = float(options.get("delay", 0))
+    except ValueError:
+        raise OrderError(f"delay={options['delay']} is not a number of seconds, such as delay=2.5") from None
     ids, for_s = read_brokers(verb, others, settings, random, has_positions=False)
-    return fail_order(ids, api, error, int(count), for_s)
+    return fail_order(
+        ids, options["api"], options.get("error"), int(count), for_s, topic=options.get("topic"), delay_s=delay_s
+    )
 
 
 @attrs.define
@@ -111,7 +181,7 @@ class Failures:
         """Raises OrderError if there are too many."""
         if not order.count:
             for pending in self._pending:
-                if pending.order.api is order.api:
+                if pending.order.api is order.api and order.topic in (None, pending.order.topic):
                     pending.ids -= set(order.ids)
         now = self._clock()
         self._pending = [one for one in self._pending if one.ids and one.ends_at > now]
@@ -120,12 +190,25 @@ class Failures:
                 raise OrderError(f"{FAILURES_MAX} orders to fail are not used up yet; count=0 ends those of an API")
             self._pending.append(_Pending(set(order.ids), order, order.count, now + (order.for_s or inf)))
 
-    def take(self, broker_id: int, api: Api) -> Failure | None:
-        """How a request that has just arrived is to fail, if it is."""
+    def find(self, broker_id: int, api: Api, has_topic: Callable[[str], bool]) -> FailOrder | None:
+        """The order that applies to a request that has just arrived, if there is one."""
+        pending = self._first(broker_id, api, has_topic)
+        return None if pending is None else pending.order
+
+    def take(self, broker_id: int, api: Api, topic: str | None = None) -> Failure | None:
+        """Count a request against the order for this topic or for all topics, and return how it is to fail."""
+        pending = self._first(broker_id, api, lambda name: name == topic)
+        if pending is None:
+            return None
+        pending.left -= 1
+        if not pending.left:
+            self._pending.remove(pending)
+        return pending.order.failure
+
+    def _first(self, broker_id: int, api: Api, has_topic: Callable[[str], bool]) -> _Pending | None:
         for pending in self._pending:
-            if pending.order.api is api and broker_id in pending.ids and pending.ends_at > self._clock():
-                pending.left -= 1
-                if not pending.left:
-                    self._pending.remove(pending)
-                return pending.order.failure
+            order = pending.order
+            applies = order.api is api and broker_id in pending.ids and pending.ends_at > self._clock()
+            if applies and (order.topic is None or has_topic(order.topic)):
+                return pending
         return None

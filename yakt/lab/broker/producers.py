@@ -69,17 +69,23 @@ class Producers:
             if sent.marker.coordinator_epoch < producer.coordinator_epoch:
                 raise RequestError(ErrorCode.TRANSACTION_COORDINATOR_FENCED)
             return None
-        expected = 0
-        if sent.producer_epoch == producer.epoch:
-            for first_sequence, count, offset in producer.batches:
-                if (first_sequence, count) == (sent.first_sequence, sent.count):
-                    return offset
-            expected = (producer.last_sequence + 1) % SEQUENCES
+        if (offset := self.offset_of(sent)) is not None:
+            return offset
+        expected = (producer.last_sequence + 1) % SEQUENCES if sent.producer_epoch == producer.epoch else 0
         if sent.first_sequence != expected:
             why = f"{who} sent sequence number {sent.first_sequence}, but {expected} is the next."
             raise RequestError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, why)
         if sent.producer_id in self.open and not sent.is_transactional:
             raise RequestError(ErrorCode.INVALID_TXN_STATE, f"{who} is in a transaction, but this batch is not.")
+        return None
+
+    def offset_of(self, sent: ProducedBatch) -> int | None:
+        """The offset that a batch was given, if it repeats one of the last batches of its producer."""
+        producer = self.known.get(sent.producer_id)
+        if producer is not None and producer.epoch == sent.producer_epoch:
+            for first_sequence, count, offset in producer.batches:
+                if (first_sequence, count) == (sent.first_sequence, sent.count):
+                    return offset
         return None
 
     def add(self, batch: ProducedBatch) -> None:

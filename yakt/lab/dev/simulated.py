@@ -94,11 +94,7 @@ class SimulatedRun:
             self.brokers.obey(order)
         except OrderError as exc:
             raise ProcessError(str(exc)) from None
-        if isinstance(order, FailOrder):
-            error = getattr(order.failure, "name", order.failure)
-            what = f"fail api={order.api.name} error={error} count={order.count}"
-        else:
-            what = order.action
+        what = f"fail {order.options}" if isinstance(order, FailOrder) else order.action
         duration = "" if order.for_s is None else f" for {order.for_s:g} s"
         self.report(f"{what}{duration}: {named(order.ids)}")
         return True

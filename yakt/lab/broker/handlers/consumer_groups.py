@@ -7,7 +7,7 @@ import trio
 
 from yakt.ids import Uuid, format_uuid
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.apis import MIXED_GROUPS
+from yakt.lab.broker.apis import MIXED_GROUPS, SHARE_GROUPS
 from yakt.lab.broker.call import Call
 from yakt.lab.broker.consumer_group import JOIN, LEAVE, PAUSE, ConsumerGroup, ConsumerRules, by_topic
 from yakt.lab.broker.errors import RequestError
@@ -130,3 +130,11 @@ def consumer_group_describe(
         )
 
     return wire.ConsumerGroupDescribeResponse(groups=tuple(map(describe, dict.fromkeys(request.group_ids))))
+
+
+def share_group_heartbeat(_request: wire.ShareGroupHeartbeatRequest, call: Call) -> wire.ShareGroupHeartbeatResponse:
+    """Refuses every member, with the error of a Kafka cluster that has share groups turned off."""
+    if call.failure is not None:
+        return wire.ShareGroupHeartbeatResponse(error_code=call.failure)
+    why = call.shared.leave_out(SHARE_GROUPS)
+    return wire.ShareGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=why)

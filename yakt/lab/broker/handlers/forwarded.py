@@ -11,6 +11,7 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import cluster, configs, topics
 from yakt.lab.broker.apis import TRANSACTION_VERSION
 from yakt.lab.broker.call import Call
+from yakt.lab.broker.orders import INJECTED
 from yakt.lab.broker.permissions import CLUSTER, TOPIC
 from yakt.metadata.broker_configs import refusal_of_broker
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
@@ -38,7 +39,7 @@ async def forward(request: Any, frame: bytes, call: Call) -> bytes:
     asked, answered = ("topics", "topics") if api is apis.CREATE_TOPICS else ("resources", "responses")
     refusals: list[Any] = []
     if api is apis.CREATE_TOPICS:
-        refusals = [_refuse_topic(topic) if call.may(TOPIC, topic.name) else None for topic in request.topics]
+        refusals = [_refuse_topic(topic, call) if call.may(TOPIC, topic.name) else None for topic in request.topics]
     elif api in (apis.ALTER_CONFIGS, apis.INCREMENTAL_ALTER_CONFIGS):
         counts = Counter((one.resource_type, one.resource_name) for one in request.resources)
         result = configs.AlterConfigsResult if api is apis.ALTER_CONFIGS else configs.IncrementalAlterConfigsResult
@@ -58,7 +59,9 @@ async def forward(request: Any, frame: bytes, call: Call) -> bytes:
     return codec.encode_response(header, msgspec.structs.replace(response, **{answered: merged}))
 
 
-def _refuse_topic(topic: topics.CreatableTopic) -> topics.CreatableTopicResult | None:
+def _refuse_topic(topic: topics.CreatableTopic, call: Call) -> topics.CreatableTopicResult | None:
+    if code := call.topic_failures.get(topic.name):
+        return topics.CreatableTopicResult(topic.name, error_code=code, error_message=INJECTED)
     for config in topic.configs:
         if config.name in REMOVED:
             why = f"Unknown topic config name: {config.name}"

@@ -63,7 +63,8 @@ async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataRe
     elif (
         request.allow_auto_topic_creation and call.shared.config.is_on("auto.create.topics.enable") and not call.failure
     ):
-        refused = await _create_for_client({one.name for one in asked if one.name and one.topic_id == ZERO_UUID}, call)
+        names = {one.name for one in asked if one.name and one.topic_id == ZERO_UUID}
+        refused = await _create_for_client(names - call.topic_failures.keys(), call)
     endpoints = call.endpoints(call.image.broker_ids())
     alive = {endpoint[0] for endpoint in endpoints}
 
@@ -72,11 +73,11 @@ async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataRe
             topic = call.image.topic_by_id(one.topic_id)
             if topic is None:
                 return wire.MetadataResponseTopic(ErrorCode.UNKNOWN_TOPIC_ID, None, one.topic_id)
-            if code := call.denial(TOPIC, topic.name):
+            if code := call.topic_failures.get(topic.name) or call.denial(TOPIC, topic.name):
                 return wire.MetadataResponseTopic(code, None, one.topic_id)
         else:
             name = one.name or ""
-            if code := call.denial(TOPIC, name):
+            if code := call.topic_failures.get(name) or call.denial(TOPIC, name):
                 return wire.MetadataResponseTopic(code, name)
             topic = call.image.topics.get(name)
             if topic is None:

@@ -99,6 +99,7 @@ def txn_offset_commit(request: wire.TxnOffsetCommitRequest, call: Call) -> wire.
     }
     if call.version < ABORTABLE_SINCE:
         known[ErrorCode.TRANSACTION_ABORTABLE] = ErrorCode.INVALID_TXN_STATE
+    known |= {injected: injected for injected in call.topic_failures.values()}
     codes = (call.failure or known.get(code, code) for code in _commit(request, request.generation_id, call))
     return wire.TxnOffsetCommitResponse(
         topics=tuple(

@@ -1,9 +1,11 @@
 """Produce and DeleteRecords: the requests that change logs."""
 
+from contextlib import suppress
+
 import attrs
 
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.batches import NO_TIMESTAMP, ProducedBatch, admit, is_transactional
+from yakt.lab.broker.batches import NO_TIMESTAMP, ProducedBatch, admit, is_transactional, read_batch
 from yakt.lab.broker.call import Call, wait_for, wall_ms
 from yakt.lab.broker.compression import ZSTD
 from yakt.lab.broker.coordinator import INTERNAL_TOPICS
@@ -25,6 +27,7 @@ class _Appended:
     batch: ProducedBatch
     leader_epoch: int
     append_time: int
+    success_code: ErrorCode = ErrorCode.NONE
 
     @property
     def acknowledgement(self) -> ErrorCode | None:
@@ -35,7 +38,7 @@ async def produce(request: wire.ProduceRequest, call: Call) -> wire.ProduceRespo
     """With acks=0 there is no response, and an error closes the connection, so that the client asks for metadata."""
     denied = _denied_transaction(request, call)
     outcomes = [
-        [denied or _append(request, topic, one, call) for one in topic.partition_data] for topic in request.topic_data
+        [denied or _outcome(request, topic, one, call) for one in topic.partition_data] for topic in request.topic_data
     ]
     appended = [one for of_topic in outcomes for one in of_topic if isinstance(one, _Appended)]
     call.shared.make_room()
@@ -71,25 +74,64 @@ def _denied_transaction(request: wire.ProduceRequest, call: Call) -> RequestErro
     return None
 
 
-def _append(
+def _outcome(
     request: wire.ProduceRequest, topic: wire.ProduceTopic, sent: wire.ProducePartition, call: Call
 ) -> _Appended | RequestError:
+    """Append one batch or refuse it. An injected error never misleads a producer about what the log contains."""
+    name = call.topic_name(topic.name, topic.topic_id)
+    records = sent.records or b""
+    injected = call.failure or call.topic_failures.get(name)
     try:
-        if request.acks not in (ACKS_ALL, 0, 1):
-            raise RequestError(ErrorCode.INVALID_REQUIRED_ACKS)
-        partition = call.partition(topic.name, sent.index, topic_id=topic.topic_id)
-        name = partition.row.topic
-        if name in INTERNAL_TOPICS:
-            raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Cannot append to internal topic {name}")
-        rules = call.shared.replicas.rules(call.image, call.broker_id, name)
-        batch = admit(sent.records or b"", rules, wall_ms())
-        if batch.codec == ZSTD and call.version < ZSTD_SINCE:
-            raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
-        if batch.is_transactional:
-            _verify(request.transactional_id, partition, batch, call)
-        batch = partition.append(batch, needs_isr=request.acks == ACKS_ALL)
+        if injected is None:
+            return _append(request, topic, sent, call)
+        call = attrs.evolve(call, failure=None, topic_failures={})
+        if injected is ErrorCode.DUPLICATE_SEQUENCE_NUMBER:  # clients take this error for an acknowledgement
+            return attrs.evolve(_append(request, topic, sent, call), success_code=injected)
+        # After an error, a producer may send the same records in a new epoch, where they would count as new ones.
+        if _is_stored(name, sent.index, records, call):
+            return _append(request, topic, sent, call)
+        refusal = RequestError(injected)
     except RequestError as exc:
-        return exc
+        if exc.code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
+            return exc  # this is not the batch that has to come next
+        refusal = exc
+    with suppress(RequestError):
+        call.topic(name)  # the name of an unknown topic could have any length, so it is not kept
+        call.shared.first_sequences.note_refused((name, sent.index), read_batch(records, len(records)), refusal.code)
+    return refusal
+
+
+def _is_stored(name: str, number: int, records: bytes, call: Call) -> bool:
+    """Whether a replica has this batch already, from an attempt whose response was lost."""
+    try:
+        partition = call.shared.replicas.partitions[call.key(name, number)]
+        batch = read_batch(records, len(records))
+    except RequestError:
+        return False
+    return any(log.producers.offset_of(batch) is not None for log in partition.logs.values())
+
+
+def _append(
+    request: wire.ProduceRequest, topic: wire.ProduceTopic, sent: wire.ProducePartition, call: Call
+) -> _Appended:
+    """Raises RequestError."""
+    if request.acks not in (ACKS_ALL, 0, 1):
+        raise RequestError(ErrorCode.INVALID_REQUIRED_ACKS)
+    partition = call.partition(topic.name, sent.index, topic_id=topic.topic_id)
+    name = partition.row.topic
+    if name in INTERNAL_TOPICS:
+        raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Cannot append to internal topic {name}")
+    rules = call.shared.replicas.rules(call.image, call.broker_id, name)
+    batch = admit(sent.records or b"", rules, wall_ms())
+    if batch.codec == ZSTD and call.version < ZSTD_SINCE:
+        raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
+    if batch.is_transactional:
+        _verify(request.transactional_id, partition, batch, call)
+    needs_isr = request.acks == ACKS_ALL
+    if partition.has_enough_replicas or not needs_isr:  # as in Kafka, NOT_ENOUGH_REPLICAS comes first
+        call.shared.first_sequences.check((name, sent.index), batch, partition.log)
+    batch = partition.append(batch, needs_isr=needs_isr)
+    call.shared.first_sequences.note_appended((name, sent.index), batch)
     append_time = batch.max_timestamp if rules.has_append_time else NO_TIMESTAMP
     return _Appended(partition, batch, partition.row.leader_epoch, append_time)
 
@@ -124,7 +166,7 @@ def _result(
         if code is ErrorCode.NONE:
             start_offset = outcome.partition.log.start_offset
             return wire.ProducePartitionResult(
-                number, code, outcome.batch.base_offset, outcome.append_time, start_offset
+                number, outcome.success_code, outcome.batch.base_offset, outcome.append_time, start_offset
             )
         outcome = RequestError(ErrorCode.REQUEST_TIMED_OUT if code is None else code)
     leader = wire.ProduceLeader(*call.leader_hint(outcome.code, topic.name, topic.topic_id, number))

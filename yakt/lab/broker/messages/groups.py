@@ -221,6 +221,17 @@ class ConsumerGroupHeartbeatResponse(msgspec.Struct, frozen=True, gc=False):
     assignment: Assignment | None = None
 
 
+class ShareGroupHeartbeatRequest(msgspec.Struct, frozen=True, gc=False):
+    group_id: str = ""
+    member_id: str = ""
+    member_epoch: Int32 = 0
+    rack_id: str | None = None
+    subscribed_topic_names: tuple[str, ...] | None = None
+
+
+ShareGroupHeartbeatResponse = ConsumerGroupHeartbeatResponse
+
+
 class ConsumerGroupDescribeRequest(msgspec.Struct, frozen=True, gc=False):
     group_ids: tuple[str, ...] = ()
     include_authorized_operations: bool = False
