@@ -1,0 +1,74 @@
+"""The choice of a login, and JAAS files. tests/kafka/real/test_client_logins.py logs in at a real broker."""
+
+import sys
+
+import pytest
+
+from yakt.kafka.client import SaslUser
+from yakt.ops.command_config.logins import login_of
+
+JAAS = """
+/* KafkaClient { a.PlainLoginModule required username="old" password="old"; }; */
+KafkaServer { a.PlainLoginModule required username="broker" password="KafkaClient {"; };
+KafkaClient
+{
+  a.ScramLoginModule required username=bob password="${secret}";
+  a.PlainLoginModule required  // don't change this; }
+    username = "alice"
+    password="hunter2 }; // \\" grün";
+};
+Client { a.DigestLoginModule required username="zookeeper" password="other"; };
+"""
+PLAIN = {"sasl.mechanism": "PLAIN"}
+
+
+@pytest.fixture
+def file(tmp_path, monkeypatch):
+    path = tmp_path / "jaas.conf"
+    path.write_text(JAAS, encoding="utf-8")
+    monkeypatch.setenv("KAFKA_OPTS", f"-Djava.security.auth.login.config={path}")
+    return path
+
+
+@pytest.mark.parametrize("form", ["{}", "={}", "file://{}", "'{}'"])
+def test_the_client_section_gives_the_module_of_the_mechanism(file, monkeypatch, form):
+    monkeypatch.setenv("KAFKA_OPTS", f"-Xmx1g -Djava.security.auth.login.config={form.format(file)} -Dsecret=pw")
+    assert login_of(PLAIN) == SaslUser("PLAIN", "alice", 'hunter2 }; // " grün')
+    assert login_of({"sasl.mechanism": "SCRAM-SHA-512"}) == SaslUser("SCRAM-SHA-512", "bob", "pw")
+
+
+@pytest.mark.parametrize(
+    "own", [{"sasl.username": "a", "sasl.password": "b"}, {"sasl.jaas.config": "m required username=a password=b;"}]
+)
+def test_a_login_in_the_properties_needs_no_jaas_file(file, own):
+    file.unlink()
+    assert login_of(PLAIN | own) == SaslUser("PLAIN", "a", "b")
+    with pytest.raises(ValueError, match="of KAFKA_OPTS cannot be read"):
+        login_of(PLAIN)
+
+
+def test_a_truncated_jaas_file_sends_no_part_of_a_password(file):
+    for size in range(JAAS.index("};\nClient"), 0, -7):
+        file.write_text(JAAS[:size], encoding="utf-8")
+        with pytest.raises(ValueError, match="section KafkaClient") as raised:
+            login_of(PLAIN)
+        assert "hunter2" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "words"),
+    [
+        ("sasl.mechanism", "AWS_MSK_IAM", "AWS IAM are not supported"),
+        ("sasl.login.callback.handler.class", "com.google.cloud.Handler", "Google Cloud IAM are not supported"),
+        ("sasl.oauthbearer.metadata.authentication.type", "azure_imds", "Azure identity are not supported"),
+        ("sasl.mechanism", "GSSAPI", "pip install gssapi"),
+        ("sasl.oauthbearer.token.endpoint.url", "", "url is missing"),
+        ("sasl.oauthbearer.token.endpoint.url", "http://a:hunter2@127.0.0.1/", "must be a URL"),
+        ("sasl.oauthbearer.token.endpoint.url", "http://127.0.0.1/", "client id is missing"),
+    ],
+)
+def test_what_cannot_work_is_refused_by_name(monkeypatch, key, value, words):
+    monkeypatch.delenv("KAFKA_OPTS", raising=False)
+    monkeypatch.setitem(sys.modules, "gssapi", None)
+    with pytest.raises(ValueError, match=words):
+        login_of({"sasl.mechanism": "OAUTHBEARER", key: value})
