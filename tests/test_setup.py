@@ -36,7 +36,7 @@ def clone(tmp_path: Path) -> Path:
 
 
 def write_project(root: Path, *dependencies: str) -> None:
-    extras = "shell = []\ntest = []\nlint = []\n"
+    extras = "shell = []\ntest = []\nlint = []\nkerberos = ['./cannot-be-installed']\n"
     (root / "pyproject.toml").write_text(
         f"[project]\ndependencies = {list(dependencies)!r}\n[project.optional-dependencies]\n{extras}"
     )

@@ -25,6 +25,8 @@ ROOT = Path(__file__).resolve().parent.parent
 VENV = ROOT / ".venv"
 PYTHON = VENV / "bin" / "python"
 PURPOSES = {"use": ("use",), "tests": ("use", "tests")}
+COMPILED_EXTRAS = ("kerberos",)
+"""These have no wheels, and would need a C compiler, so they are never installed."""
 
 
 class SetupError(Exception):
@@ -58,7 +60,7 @@ def requirements(purpose):
     import tomllib
 
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    extras = project["optional-dependencies"]
+    extras = {name: one for name, one in project["optional-dependencies"].items() if name not in COMPILED_EXTRAS}
     wanted = [name for name in extras if purpose == "tests" or name not in ("test", "lint")]
     return project["dependencies"] + [requirement for name in wanted for requirement in extras[name]]
 

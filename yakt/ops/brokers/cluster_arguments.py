@@ -35,7 +35,7 @@ def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
         "--bootstrap-server",
         type=parsed_by(parse_addresses),
         metavar="HOST:PORT[,…]",
-        help="the brokers of a Kafka cluster, with or without YAKt; SASL logins must use PLAIN or SCRAM",
+        help="the brokers of a Kafka cluster, with or without YAKt",
     )
     add_connection_options(parser, either)
     parser.add_argument(
