@@ -3,6 +3,7 @@
 Messages wait in `Cluster.mail` until the test delivers them. A flush is done at once, or when the test says so.
 """
 
+import math
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from random import Random
@@ -12,6 +13,7 @@ from typing import Any
 import attrs
 import trio
 
+from tests.repair.disks import Disk, open_or_begin_repair, supply_of_waiting
 from tests.storage.fake_files import FakeFiles
 from yakt.batch import Endpoint
 from yakt.ids import Epoch, Instant, NodeId, Uuid
@@ -30,6 +32,8 @@ from yakt.queries.answer import answer
 from yakt.raft import events
 from yakt.raft.core import KRAFT_VERSIONS, RaftConfig
 from yakt.raft.messages import Message
+from yakt.repair.attempt import Repair, Repaired
+from yakt.repair.sources import StoreSource, offer_of
 from yakt.storage.store import LogLimits, Store, open_store
 
 CLUSTER_ID = "dGVzdC1jbHVzdGVyLWlkLQ"
@@ -64,6 +68,8 @@ class Node:
     holds_flushes: bool = False
     held: list[Flush] = attrs.Factory(list)
     service: NodeService | None = None
+    repair: Repair | None = None
+    """The repair that this node waits for."""
     clock_ahead_ms: int = 0
     """How far its wall clock is ahead of the others'."""
     kafka_port: int = attrs.field(init=False)
@@ -72,20 +78,51 @@ class Node:
     def _kafka_port(self) -> int:
         return 7400 + self.id
 
-    def boot(self) -> None:
-        """Start from what is on the disk."""
-        self.service = None
-        members = self.cluster.members
-        store = open_store(
-            self.files, CLUSTER_ID, self.id, self.cluster.new_uuid, voters=members, limits=self.cluster.limits
+    def boot(self, *, may_repair: bool = False) -> None:
+        """Start from what is on the disk.
+
+        With `may_repair`, a damaged log is repaired first, as in `yakt serve`. If the other nodes cannot help yet, the
+        node stays down until `retry_repair` succeeds. Tests that damage nothing must not need a repair.
+        """
+        self.service = self.repair = None
+        if may_repair:
+            segment_bytes = self.cluster.limits.segment_bytes
+            store, self.repair = open_or_begin_repair(self._open, self.files, CLUSTER_ID, self.id, segment_bytes)
+        else:
+            store = self._open()
+        if store is None:
+            self.retry_repair()
+        else:
+            self._start(store)
+
+    def retry_repair(self) -> None:
+        """Make one attempt with the nodes that can be reached, and start if it succeeds."""
+        peers = {}
+        for peer in self.cluster.nodes.values():
+            if peer is self or {(self.id, peer.id), (peer.id, self.id)} & self.cluster.cut:
+                continue
+            if peer.is_up:
+                peers[peer.id] = offer_of(peer.driver.core, peer.store), StoreSource(peer.store)
+            elif peer.repair is not None:
+                peers[peer.id] = supply_of_waiting(peer.repair)
+        if isinstance(self.repair.attempt(peers, may_lose_history=True), Repaired):
+            self.boot()
+            self.store.damage.repairs += 1
+
+    def _open(self) -> Store:
+        cluster = self.cluster
+        return open_store(
+            self.files, CLUSTER_ID, self.id, cluster.new_uuid, voters=cluster.members, limits=cluster.limits
         )
+
+    def _start(self, store: Store) -> None:
         self.store = store
         self.driver = build_driver(
             self,
             store,
             store.recovered,
             self.settings,
-            voters=members,
+            voters=self.cluster.members,
             raft=RaftConfig(kraft_version=self.cluster.kraft_version),
             new_uuid=self.cluster.new_uuid,
             random=self.draw,
@@ -277,7 +314,7 @@ class Cluster:
         else:
             self.clock = lambda: self.time
         for node_id in self.members:
-            self.nodes[node_id] = Node(self, node_id, FakeFiles())
+            self.nodes[node_id] = Node(self, node_id, Disk())
         for node in self.nodes.values():
             node.is_up = False
         for node in self.nodes.values():
@@ -339,7 +376,7 @@ class Cluster:
             self.settle()
             if until():
                 return
-            due = min(node.driver.deadline for node in self.up())
+            due = min((node.driver.deadline for node in self.up()), default=math.inf)
             if due > end:
                 self.time = end
                 return

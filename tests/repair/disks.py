@@ -5,19 +5,20 @@ from contextlib import suppress
 from itertools import takewhile
 
 import attrs
+from msgspec.structs import replace
 
 from tests.storage.directories import CLUSTER, NOW_MS, data, fill, read_all, take_snapshot
 from tests.storage.fake_files import FakeFiles
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.errors import StorageError
 from yakt.ids import ReplicaKey
+from yakt.node.assembly import log_state
+from yakt.raft.core import ElectionState, RaftConfig, RaftCore
 from yakt.repair import exchange
 from yakt.repair.attempt import Repair, Repaired
-from yakt.repair.identity import identity_for_repair, is_worth_trying, may_be_damage
-from yakt.repair.outline import Offer, spans_of
 from yakt.repair.own_outline import own_offer
-from yakt.repair.sources import RemainsSource, StoreSource
-from yakt.repair.survey import survey
+from yakt.repair.sources import RemainsSource, StoreSource, offer_of
+from yakt.repair.start import lock_for_repair
 from yakt.storage.store import LogLimits, open_store
 from yakt.wire import batch as wire
 
@@ -87,6 +88,21 @@ def epoch_batches(offset, epoch, counts, mark=None):
     return batches
 
 
+def open_or_begin_repair(open_files, files, cluster_id, node_id, segment_bytes):
+    """The store and None, or None and the repair that must succeed first. Raises StorageError where a node exits."""
+    try:
+        return open_files(), None
+    except StorageError as refusal:
+        with lock_for_repair(files, refusal, cluster_id, node_id) as directory:
+            if not directory.complete_interrupted_repair():
+                return None, directory.begin_repair({}, segment_bytes)
+    return open_files(), None
+
+
+def supply_of_waiting(repair):
+    return own_offer(repair.remains), RemainsSource(repair.files, repair.remains)
+
+
 @attrs.define(eq=False)
 class Node:
     """A directory and its process. `log` is what it had before any damage, including what retention has deleted."""
@@ -125,32 +141,26 @@ class Node:
     def start(self):
         """Do what `yakt serve` does before it asks its peers. Raises StorageError where that exits."""
         self.store = self.repair = None
-        try:
-            self.store = self.open()
-        except StorageError as refusal:
-            identity = identity_for_repair(self.disk, CLUSTER, self.id)
-            if identity is None or not may_be_damage(refusal):
-                raise
-            if announced := exchange.announced_exchange(self.disk):
-                exchange.complete(self.disk, announced)
-                self.store = self.open()
-                return self
-            remains = survey(self.disk, identity.election.epoch)
-            if not is_worth_trying(remains, refusal):
-                raise
-            is_alone = identity.is_alone(remains, {})
-            self.repair = Repair(
-                files=self.disk, identity=identity, remains=remains, segment_bytes=SEGMENT_BYTES, is_alone=is_alone
-            )
+        self.store, self.repair = open_or_begin_repair(self.open, self.disk, CLUSTER, self.id, SEGMENT_BYTES)
         return self
 
     def supply(self):
         if self.store is None:
-            return own_offer(self.repair.remains), RemainsSource(self.disk, self.repair.remains)
+            return supply_of_waiting(self.repair)
         found = self.store.recovered
-        spans = spans_of(found.epochs, found.end_offset)
-        offer = Offer(spans=spans, snapshots=dict(found.snapshots), marks=found.marks, leader_epoch=self.leader_epoch)
-        return offer, StoreSource(self.store)
+        core = RaftCore(
+            me=ReplicaKey(self.id, found.directory_id),
+            voters=self.voters,
+            config=RaftConfig(),
+            election=ElectionState(found.epoch, None, None),
+            log=log_state(found),
+            directories={},
+            random=lambda: 0.0,
+            seal_control=None,
+            cluster_id=CLUSTER,
+        )
+        # These nodes hold no elections. `test_running_peers.py` has real leaders.
+        return replace(offer_of(core, self.store), leader_epoch=self.leader_epoch), StoreSource(self.store)
 
     def attempt(self, *peers, may_lose_history=True):
         """Try a repair if the node needs one. Returns whether the node runs."""

@@ -66,17 +66,7 @@ def build_driver(
         voters=tuple(recovered.voters or voters),
         config=raft,
         election=ElectionState(recovered.epoch, recovered.leader_id, recovered.voted),
-        log=LogState(
-            start_offset=recovered.start_offset,
-            end_offset=recovered.end_offset,
-            epochs=recovered.epochs,
-            snapshots=recovered.snapshots,
-            control=recovered.control,
-            committed_offset=recovered.committed_offset,
-            lineage_id=recovered.lineage_id,
-            marks=recovered.marks,
-            given_way_by=recovered.given_way_by,
-        ),
+        log=log_state(recovered),
         directories=recovered.directories,
         random=random,
         seal_control=lambda records: seal_control(records, environment.wall_ms()),
@@ -113,6 +103,21 @@ def build_driver(
         loader.check_log(recovered.end_offset)
     loader.image.reported_from = recovered.end_offset - CHANGES_MAX  # older changes would be dropped at once
     return Driver(core, disk, loader, environment)
+
+
+def log_state(recovered: Recovered) -> LogState:
+    """What the core needs to know about a recovered log."""
+    return LogState(
+        start_offset=recovered.start_offset,
+        end_offset=recovered.end_offset,
+        epochs=recovered.epochs,
+        snapshots=recovered.snapshots,
+        control=recovered.control,
+        committed_offset=recovered.committed_offset,
+        lineage_id=recovered.lineage_id,
+        marks=recovered.marks,
+        given_way_by=recovered.given_way_by,
+    )
 
 
 def build_service(

@@ -7,7 +7,7 @@ always have the missing batches, even if each of them is damaged somewhere else.
 
 The rule. A repair runs only after `open_store` has refused, and before the Raft core exists. Until the repair is
 complete, the node is down as far as Raft is concerned. It returns with a log that keeps all of its promises, or not at
-all. There are five steps:
+all. `start.py` decides whether a repair is tried. There are five steps:
 
 1. **Survey** (`survey.py`). Read all files, and note which batches and snapshots are intact. The CRC of a batch covers
    neither its base offset nor its epoch, so each of the two counts only if something else confirms it.

@@ -30,11 +30,10 @@ from yakt.peer.repair_connection import RepairServer
 from yakt.peer.repair_links import Answer, RepairLinks
 from yakt.repair import exchange
 from yakt.repair.attempt import Repair, Repaired, Waiting
-from yakt.repair.identity import StoredIdentity, identity_for_repair, is_worth_trying, may_be_damage
 from yakt.repair.own_outline import lacks_only_recovery_point, own_offer
 from yakt.repair.remains import Remains
 from yakt.repair.sources import RemainsSource
-from yakt.repair.survey import survey
+from yakt.repair.start import RefusedDirectory, lock_for_repair
 from yakt.server import service_manager
 from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.damaged_directory import with_advice
@@ -80,15 +79,8 @@ async def open_or_repair(config: Config, stop: trio.Event, file: Path | None) ->
     try:
         store = opened()
     except StorageError as refusal:
-        if not may_be_damage(refusal) or FailStopDisk(files).lock(fmt.LOCK) is not None:
-            raise
-        try:
-            identity = identity_for_repair(files, config.cluster.id, config.node.id)
-            if identity is None:
-                raise
-            await _DamagedNode(config, file, voters, files, identity, refusal).run(stop)
-        finally:
-            files.unlock()
+        with lock_for_repair(files, refusal, config.cluster.id, config.node.id) as directory:
+            await _DamagedNode(config, file, voters, directory).run(stop)
     else:
         exchange.discard_staged(files)  # The read error that started an earlier repair may have gone away.
         return store
@@ -107,17 +99,14 @@ class _DamagedNode:
     _config: Config
     _file: Path | None
     _configured: Mapping[NodeId, str]
-    _files: OsFiles
-    _identity: StoredIdentity
-    _refusal: StorageError
+    _directory: RefusedDirectory
     _status: str = "reading the intact parts"
     _first_advice: str = ""
     """What the operator should try before a recovery or a restore, as sentences to append to the refusal."""
 
     async def run(self, stop: trio.Event) -> None:
         """Return when the log is repaired or `stop` is set. Raises the refusal if waiting cannot help."""
-        if (announced := exchange.announced_exchange(self._files)) is not None:
-            exchange.complete(self._files, announced)
+        if self._directory.complete_interrupted_repair():
             logger.warning("completed the repair of the log that a crash has interrupted; check the disk")
             return
         config = self._config
@@ -138,20 +127,26 @@ class _DamagedNode:
                     start_supervised(
                         nursery, "http listener", answer_probes, http, credentials if config.http.tls else None
                     )
-                epoch = self._identity.election.epoch
-                remains = await trio.to_thread.run_sync(survey, self._files, epoch, trio.from_thread.check_cancelled)
-                if not is_worth_trying(remains, self._refusal):
-                    raise self._refusal
-                logger.warning("the log is damaged: trying to repair it", reason=self._refusal.fault)
-                if fmt.RECOVERY_POINT in self._refusal.fault and lacks_only_recovery_point(remains):
-                    self._first_advice = _DELETE_RECOVERY_POINT
-                links = self._links(remains, listener, credentials)
+                repair = await self._begin_repair()
+                links = self._links(repair.remains, listener, credentials)
                 start_supervised(nursery, "peer links", _serve_peers, links, listener)
-                self._log_repair(await self._keep_trying(remains, links), remains)
+                self._log_repair(await self._keep_trying(repair, links), repair.remains)
                 nursery.cancel_scope.cancel()
 
+    async def _begin_repair(self) -> Repair:
+        segment_bytes = log_limits(self._config).segment_bytes
+        repair = await trio.to_thread.run_sync(
+            self._directory.begin_repair, self._configured, segment_bytes, trio.from_thread.check_cancelled
+        )
+        repair.on_progress = self._check_in_thread
+        fault = self._directory.refusal.fault
+        logger.warning("the log is damaged: trying to repair it", reason=fault)
+        if fmt.RECOVERY_POINT in fault and lacks_only_recovery_point(repair.remains):
+            self._first_advice = _DELETE_RECOVERY_POINT
+        return repair
+
     def _links(self, remains: Remains, listener: OpenListener, credentials: Credentials | None) -> RepairLinks:
-        config, identity = self._config, self._identity
+        config, identity = self._config, self._directory.identity
         named, logged = identity.addresses(remains, self._configured)
         members = KnownNodes(config.node.id, {node: dial_text(address) for node, address in named.items()})
         members.name_voters({node: address for node, address in logged.items() if address != named.get(node)})
@@ -166,17 +161,11 @@ class _DamagedNode:
         )
         security = None if credentials is None else peer_security(config, credentials, named)
         end = HelloEnd(me, members, DEFAULT_LIMITS, security, partial(identity.standing, remains))
-        return RepairLinks(end, RepairServer(partial(own_offer, remains), RemainsSource(self._files, remains)))
-
-    async def _keep_trying(self, remains: Remains, links: RepairLinks) -> Repaired:
-        repair = Repair(
-            files=self._files,
-            identity=self._identity,
-            remains=remains,
-            segment_bytes=log_limits(self._config).segment_bytes,
-            is_alone=self._identity.is_alone(remains, self._configured),
-            on_progress=self._check_in_thread,
+        return RepairLinks(
+            end, RepairServer(partial(own_offer, remains), RemainsSource(self._directory.files, remains))
         )
+
+    async def _keep_trying(self, repair: Repair, links: RepairLinks) -> Repaired:
         absent_since: dict[NodeId, float] = {}
         remind_at, lacked_room = -math.inf, False
         while True:
@@ -205,12 +194,14 @@ class _DamagedNode:
 
     def _check_directory(self) -> None:
         """End the node if its directory is gone. Whatever has that path now must not be changed."""
-        if fmt.META_PROPERTIES not in FailStopDisk(self._files).list("") or self._files.keep_lock() is not None:
+        files = self._directory.files
+        if fmt.META_PROPERTIES not in FailStopDisk(files).list("") or files.keep_lock() is not None:
             logger.warning("the data directory was moved away during the repair", path=str(self._config.node.data))
             raise self._advised()
 
     def _advised(self) -> DamagedDirectoryError:
-        return with_advice(DamagedDirectoryError(self._refusal.fault + self._first_advice), self._config, self._file)
+        fault = self._directory.refusal.fault
+        return with_advice(DamagedDirectoryError(fault + self._first_advice), self._config, self._file)
 
     def _log_waiting(self, outcome: Waiting, answers: Mapping[NodeId, Answer]) -> None:
         advice = "Nothing was changed. The repair continues by itself when there is enough space"
@@ -233,7 +224,7 @@ class _DamagedNode:
             history_starts_at=plan.start.offset,
             history_started_at=remains.history_start,
             end_offset=plan.end,
-            old_files=self._files.path(exchange.DAMAGED_DIRECTORY),
+            old_files=self._directory.files.path(exchange.DAMAGED_DIRECTORY),
         )
 
 
