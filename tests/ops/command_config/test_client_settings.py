@@ -125,6 +125,8 @@ def test_the_keys_of_librdkafka_are_read() -> None:
         (PROVIDERS + login("${f:file:key}"), "but file has no key key"),
         (PROVIDERS + login("${vault:a:b}"), "only Java runs com.example.Vault"),
         (PLAIN + "sasl.jaas.config=a required username=\u201ca\u201d password=\u201cb\u201d;", "curly quotes"),
+        ("security.protocol=SASL_PLAINTEXT\nsasl.oauthbearer.token.endpoint.url=file:t", "sasl.mechanism is missing"),
+        ("security.protocol=SSL\nssl.ca.location=.", "openssl rehash"),
         ("security.protocol=TLS", "choose one of"),
         ('security.protocol="SSL"', "is in quotes"),
         (PLAIN + "sasl.password=pw", "sasl.username is missing"),

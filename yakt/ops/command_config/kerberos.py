@@ -74,8 +74,8 @@ class KerberosLogin:
             self._gssapi = importlib.import_module("gssapi")
         except ImportError:
             raise ValueError(
-                "Kerberos (GSSAPI) needs another package: pip install gssapi, or .venv/bin/pip install gssapi in a "
-                "checkout. Building it needs a C compiler and headers, on Debian gcc, python3-dev and libkrb5-dev"
+                "Kerberos (GSSAPI, the default of sasl.mechanism) needs another package: pip install gssapi, or in a "
+                "checkout .venv/bin/pip install gssapi. On Debian, building it needs gcc, python3-dev and libkrb5-dev"
             ) from None
         self._error: type[Exception] = self._gssapi.exceptions.GSSError
         self._principal = principal

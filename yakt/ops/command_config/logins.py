@@ -15,6 +15,7 @@ MECHANISMS = (PLAIN, *SCRAM_MECHANISMS.values(), GSSAPI, OAUTHBEARER)
 _CHOICE = f"{', '.join(MECHANISMS[:-1])} or {MECHANISMS[-1]}"
 _JAAS = "sasl.jaas.config"
 _INSTEAD_OF_JAAS_FILE = (_JAAS, "sasl.username", "sasl.password", "sasl.kerberos.keytab", "sasl.oauthbearer.client.id")
+_OF_OTHER_MECHANISMS = frozenset({"password", "sasl.password", "sasl.oauthbearer.token.endpoint.url"})
 _CLOUDS = {
     "aws_": "AWS IAM",
     "software.amazon.": "AWS IAM",
@@ -40,15 +41,18 @@ def login_of(properties: Mapping[str, str]) -> Login:
     if mechanism not in (PLAIN, *SCRAM_MECHANISMS.values()):
         _refuse_clouds(properties)
     if mechanism not in MECHANISMS:
-        raise ValueError(f"the mechanism {mechanism[:40]} is not supported: set sasl.mechanism to {_CHOICE}")
+        raise ValueError(f"the mechanism {mechanism[:40]!r} is not supported: set sasl.mechanism to {_CHOICE}")
     path = jaas_path() if properties.keys().isdisjoint(_INSTEAD_OF_JAAS_FILE) else None
     options = jaas_options(properties.get(_JAAS, "")) if path is None else client_options(path, mechanism)
     if mechanism == OAUTHBEARER:
         return oauth_login(properties, options)
     if mechanism != GSSAPI:
         return _user(mechanism, properties, options, _JAAS if path is None else f"the section KafkaClient of {path}")
-    if "sasl.mechanism" not in properties and ("password" in options or "sasl.password" in properties):
-        raise ValueError(f"sasl.mechanism is missing, and its default, GSSAPI, takes no password: set it to {_CHOICE}")
+    is_for_another = not _OF_OTHER_MECHANISMS.isdisjoint((*options, *properties))
+    if is_for_another and "sasl.mechanism" not in properties:
+        raise ValueError(
+            f"sasl.mechanism is missing, and the login is not for its default, GSSAPI: set it to {_CHOICE}"
+        )
     return kerberos_login(properties, options)
 
 
