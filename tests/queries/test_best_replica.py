@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from tests.controller.disks import Brokers
 from tests.ops.brokers.descriptions import described
-from yakt.kafka.messages.topics import OngoingPartitionReassignment
 from yakt.metadata.directories import LOST
 from yakt.metadata.entities import TopicPartition
 from yakt.metadata.queries import Explain
@@ -19,8 +18,8 @@ def log(ends, start=0, **more):
     return ReplicaLog(start_offset=start, end_offset=max(ends.values()), epoch=max(ends), epoch_ends=ends, **more)
 
 
-def explain(logs, isr=(), marked=(), **more):
-    description = described([[11, 12]], behind=[11, 12], failed=marked, refilling=frozenset(marked), **more)
+def explain(logs, isr=(), marked=()):
+    description = described([[11, 12]], behind=[11, 12], failed=marked, refilling=frozenset(marked))
     [topic] = description.topics
     topic = replace(topic, partitions=(replace(topic.partitions[0], isr_nodes=isr),))
     reads = Reads(DescribedCluster(replace(description, topics=[topic])), 0, ReplicaLogs(logs, {}))
@@ -51,11 +50,9 @@ def test_a_replica_with_a_new_directory_id_is_judged_by_its_log(isr, marked):
     assert "--to 11 --unclean" in explain({11: log({0: 100}), 12: log({-1: 0})}, isr, marked)
 
 
-def test_the_replicas_of_a_running_reassignment_are_not_reordered():
-    moving = {("orders", 0): OngoingPartitionReassignment(0, (11, 12), (11,), ())}
-    text = explain({11: log({0: 10}), 12: log({0: 200})}, reassignments=moving)
-    assert "stop broker 11 first" in text
-    assert "With Kafka's controllers" not in text
+def test_kafkas_election_is_unconditional_only_if_it_takes_the_best_replica():
+    assert "only while broker 11 is fenced: kafka-leader" in explain({11: log({0: 10}), 12: log({0: 200})})
+    assert "With Kafka's controllers: kafka-leader" in explain({11: log({0: 200}), 12: log({0: 200})})
 
 
 def test_any_timestamp_can_be_shown():

@@ -41,7 +41,7 @@ def explain_at(address, topic):
 
 
 def command_for(controllers, text):
-    [line] = [line for line in text.splitlines() if line.startswith(f"With {controllers}'s controllers: ")]
+    [line] = [line for line in text.splitlines() if line.startswith(f"With {controllers}'s controllers")]
     return line.partition(": ")[2]
 
 
@@ -133,8 +133,9 @@ class DivergedLogs:
 
     def follow_advice(self, elect):
         """`elect` takes EXPLAIN's text. Afterwards, all records that were written with acks=all must be there."""
-        for name, (start_offset, records) in KEPT.items():
-            text = self.explain(name)
+        advice = {name: self.explain(name) for name in KEPT}
+        for name, text in advice.items():
+            start_offset, records = KEPT[name]
             print(text)
             assert "What broker 13 has is unknown: it is fenced." in text
             assert ("Epoch and length disagree" in text) == (name in ("diverged", "backwards"))

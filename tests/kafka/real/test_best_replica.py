@@ -1,6 +1,5 @@
 """Real brokers say what their replicas have, and the election that EXPLAIN advises keeps the records."""
 
-import shlex
 import subprocess
 from contextlib import ExitStack
 from functools import partial
@@ -36,14 +35,12 @@ def use_kafkas_controller(cluster, directory, stack):
         broker.voters = controller.voters
 
 
-def elect_with_kafka(cluster, directory, text):
-    for command in command_for("Kafka", text).replace("BROKER", cluster.broker(12).address).split(" && "):
-        program, *words = shlex.split(command)
-        if program == "echo":
-            subprocess.run(command, shell=True, check=True, cwd=directory)
-        else:
-            words = [str(directory / word) if word.endswith(".json") else word for word in words]
-            cluster.tools()(program.removeprefix("kafka-").removesuffix(".sh"), *words)
+def elect_with_kafka(cluster, text):
+    assert "only while broker 11 is fenced" in text
+    if cluster.broker(11).state != "down":
+        cluster.terminate(11)
+    program, *words = command_for("Kafka", text).replace("BROKER", cluster.broker(12).address).split()
+    cluster.tools()(program.removeprefix("kafka-").removesuffix(".sh"), *words)
 
 
 @pytest.mark.parametrize(
@@ -69,7 +66,7 @@ def test_the_advised_election_keeps_the_acknowledged_records(kafka_tools, tmp_pa
         elect = partial(elect_with_yakt, str(cluster.processes.node(1).line_address))
         if controllers == "Kafka":
             use_kafkas_controller(cluster, tmp_path, stack)
-            elect = partial(elect_with_kafka, cluster, tmp_path)
+            elect = partial(elect_with_kafka, cluster)
         cluster.call(start, *brokers)
         addresses = {broker.id: broker.address for broker in brokers.values()}
         logs = DivergedLogs(addresses, cluster.pause, partial(cluster.call, start))

@@ -3,7 +3,6 @@
 The brokers do not say whether their controllers are YAKt's or Kafka's, so the advice covers both.
 """
 
-import json
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 
@@ -115,7 +114,10 @@ def _loss(logs: Mapping[int, ReplicaLog], leader: int, follower: int) -> str:
 
 
 def _with_kafka(state: MetadataImage, row: PartitionRow, best: int) -> Iterator[Finding]:
-    """Kafka's unclean election takes the first live replica, so the best one has to become that."""
+    """Kafka's unclean election takes the first live replica, so the best one has to become that.
+
+    Reordering the replicas would do so too, but kafka-reassign-partitions.sh refuses a list with a fenced broker.
+    """
     if best in emptied_replicas(row):
         yield Finding(
             f"Do not use kafka-leader-election.sh: it can pass over broker {best} because of the new directory id."
@@ -126,16 +128,11 @@ def _with_kafka(state: MetadataImage, row: PartitionRow, best: int) -> Iterator[
     if not ahead:
         yield Finding(f"With Kafka's controllers: {election}")
         return
-    would = f"Kafka's controllers would elect broker {ahead[0]}, the first replica that is alive."
-    if row.adding or row.removing:  # A new order would replace the reassignment.
-        yield Finding(f"{would} To get broker {best} there, stop {brokers(ahead)} first, and ask again.")
-        return
-    order = [best, *(one for one in row.replicas if one != best)]
-    plan = {"version": 1, "partitions": [{"topic": row.topic, "partition": row.partition, "replicas": order}]}
-    file = f"elect-{best}.json"
-    yield Finding(f"{would} The next line first makes broker {best} the preferred leader, which moves no data.")
     yield Finding(
-        f"With Kafka's controllers: echo '{json.dumps(plan, separators=(',', ':'))}' > {file} && "
-        "kafka-reassign-partitions.sh --bootstrap-server BROKER --execute --additional "
-        f"--reassignment-json-file {file} && {election}"
+        f"Kafka's controllers would elect broker {ahead[0]}, the first replica that is alive. To get broker {best} "
+        f"there, stop {brokers(ahead)} until the election is over. That affects other partitions, so check it first "
+        f"with yakt whatif down --brokers {','.join(map(str, ahead))} --bootstrap-server BROKER."
+    )
+    yield Finding(
+        f"With Kafka's controllers, only while {brokers(ahead)} {'is' if len(ahead) == 1 else 'are'} fenced: {election}"
     )
