@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from tests.ops.reassign.clusters import node_of
 from tests.ops.roll.rolls import WAIT_S, Rolls
 from yakt import cli
+from yakt.controller.partition_change import Completion
 from yakt.kafka import apis
 from yakt.kafka.client import ClientSettings, KafkaError
 from yakt.kafka.messages import configs
@@ -16,11 +17,12 @@ from yakt.kafka.messages.connections import FinalizedFeature
 from yakt.metadata.entities import TopicPartition
 from yakt.metadata.queries import Explain
 from yakt.net.address import Address
-from yakt.ops.brokers import liveness
+from yakt.ops.brokers import liveness, reader
 from yakt.ops.brokers.broker_links import BrokerLinks
 from yakt.ops.brokers.description import DescribedCluster
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.brokers.reads import Reads
+from yakt.queries.what_if import completions_of
 from yakt.testing import KafkaCluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.processes]
@@ -121,6 +123,39 @@ async def test_what_cannot_be_found_out_is_a_doubt(cluster, monkeypatch, api, ch
     monkeypatch.setattr(liveness, "CATCH_UP_S", 0)
     [found] = (await describe(cluster, lambda _, one, got: replace(got, **change) if one is api else got)).doubts
     assert (doubt in found.text, found.is_lasting) == (True, is_lasting)
+
+
+@pytest.mark.parametrize("others", [(), ("confluent.other",)])
+async def test_confluent_server_is_accepted_as_untested_and_its_level_rules_nothing_out(cluster, others):
+    features = tuple(FinalizedFeature(name, 127, 127) for name in ("confluent.metadata.version", *others))
+
+    def alter(_, api, response):
+        return replace(response, finalized_features=features) if api is apis.API_VERSIONS else response
+
+    description = await describe(cluster, alter)
+    assert ["of Confluent Server" in doubt.text for doubt in description.doubts] == [True] * len(others)
+    assert "untested with Confluent Server" in description.caveats[0]
+    assert set(completions_of(DescribedCluster(description).image, [1])) == set(Completion)
+
+
+async def test_configs_and_hidden_topics_are_found_beyond_the_first_request(cluster, monkeypatch):
+    def hide(_, api, response):
+        if api is apis.DESCRIBE_CONFIGS:  # A broker that does not name its authorizer may have one.
+            [result] = response.results
+            shown = tuple(one for one in result.configs if one.name != reader.AUTHORIZER)
+            return replace(response, results=(replace(result, configs=shown),))
+        if api.name == "Metadata":
+            by_name = response.topics if len(response.topics) == 1 else ()
+            return replace(response, topics=tuple(replace(one, error_code=29) for one in by_name))
+        return response
+
+    monkeypatch.setattr(reader, "RESOURCES_MAX", 1)
+    for name in "ab":
+        cluster.create_topic(name, assignment=[[11]], configs={"min.insync.replicas": 1})
+    assert sorted((await describe(cluster, lambda *words: words[2])).topic_configs) == ["a", "b"]
+    assert "3 topics are hidden" in (await describe(cluster, hide)).doubts[0].text
+    for name in "ab":
+        cluster.client.ask("TOPIC DELETE", name)
 
 
 async def test_a_live_broker_without_our_listener_is_a_doubt(cluster):

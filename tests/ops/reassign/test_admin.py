@@ -111,8 +111,22 @@ async def test_more_partitions_than_one_request_may_change(cluster: KafkaCluster
     cluster.create_topic("wide", assignment=[[11, 12]] * 1500)
     async with admin_of(cluster) as admin:
         assert await admin.alter_reassignments({("wide", number): (12, 11) for number in range(1500)}) == {}
-    cluster.partition("wide", 1499, until=lambda state: state.replicas == (12, 11))
+        assert await admin.elect_preferred(("wide", number) for number in range(1500)) == {}
+    cluster.partition("wide", 1499, until=lambda state: (state.replicas, state.leader) == ((12, 11), 12))
     cluster.client.ask("TOPIC DELETE", "wide")
+
+
+async def test_more_topics_than_one_request_may_name(cluster: KafkaCluster, monkeypatch) -> None:
+    for limit in "TOPICS_MAX", "RESOURCES_MAX":
+        monkeypatch.setattr(f"yakt.ops.brokers.admin.{limit}", 2)
+    for name in (names := ["first", "second", "third"]):
+        cluster.create_topic(name, assignment=[[11]])
+    async with admin_of(cluster) as admin:
+        assert sorted((await admin.metadata(names)).topics) == names
+        changes = {Resource.topic(name): [ConfigChange(LIST, Operation.SET, "*")] for name in names}
+        assert await admin.alter_configs(changes) == {}
+        [directory] = (await admin.describe_log_dirs({11: [(name, 0) for name in names]}))[11]
+        assert ("third", 0) in directory.sizes
 
 
 async def test_log_dirs_have_only_the_partitions_asked_for(cluster: KafkaCluster) -> None:

@@ -1,12 +1,15 @@
 """Plan files: their text, what is refused, and the lock."""
 
+import errno
 import fcntl
 import json
 import os
+import sys
 from contextlib import closing
 
 import pytest
 
+from tests.ops.syncs import link_elsewhere, record_syncs
 from yakt.ops.reassign import plan_file
 from yakt.ops.reassign.model import Entry, Plan
 from yakt.ops.reassign.plan_file import LockedPlan, PlanFileError, create, read_entries
@@ -161,3 +164,31 @@ def test_what_is_not_a_file_is_refused(path):
     for other in (path.parent, pipe):
         with pytest.raises(PlanFileError, match="not a regular file"):
             LockedPlan(other)
+
+
+@pytest.mark.skipif(sys.platform == "darwin", reason="macOS syncs with fcntl")
+def test_every_write_syncs_the_whole_text_and_the_directory_that_really_holds_it(tmp_path, monkeypatch):
+    link, synced = link_elsewhere(tmp_path), record_syncs(monkeypatch)
+    create(link, PLAN, overwrite=False)
+    create(link, PLAN, overwrite=True)
+    with closing(LockedPlan(link)) as file:
+        file.record(THROTTLES)
+    assert synced == [len(TEXT), ["target"]] * 2 + [len(TEXT + THROTTLES_TEXT), ["target"]]
+
+
+def test_a_failed_sync_leaves_the_old_text_and_its_lock(path, monkeypatch):
+    def fail(_descriptor):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(plan_file, "sync_file", fail)
+    with closing(LockedPlan(path)) as file:
+        with pytest.raises(PlanFileError, match="No space left"):
+            file.record(THROTTLES)
+        with pytest.raises(PlanFileError, match="is in use"):
+            LockedPlan(path)
+        assert (bool(file.throttles), path.read_text(), [*path.parent.iterdir()]) == (False, TEXT, [path])
+
+
+def test_a_file_that_needs_several_reads_is_read_whole(path):
+    path.write_text(TEXT.replace("[", "[" + " " * (1 << 24), 1))
+    assert read_entries(path) == PLAN.entries

@@ -5,6 +5,7 @@ import signal
 
 import pexpect
 import pytest
+from confluent_kafka import Producer
 
 from tests.ops.reassign.clusters import closed_port, node_of
 from tests.ops.roll.rolls import WAIT_S, Rolls, eventually
@@ -43,7 +44,47 @@ def test_all_servers_restart_once_and_get_their_leaderships_back(cluster, rolls)
     assert (rolls.rows[-1], rolls.file.exists()) == ({"_": "ok", "done": 9, "remaining": 0, "rounds": 6}, False)
     assert rolls.values("restarted", "elected") == [1] * 6 + [0] * 3
     assert [cluster.partition("orders", number).leader for number in range(6)] == [*cluster.broker_ids]
+    assert (rolls.values("canary", "ids"), rolls.values("canary", "ms")) == ([[11, 14]], [400])
     assert {"ends: 11 127.0.0.1 broker", "ends: 2 127.0.0.1 controller"} <= {*rolls.errors.splitlines()}
+
+
+def test_repeated_ids_accumulate(rolls):
+    assert rolls.run(pytest.fail, "--only", "11", "--only", "12,13", "--dry-run") == 0
+    assert rolls.values("round", "ids") == [[11], [12], [13]]
+    assert rolls.run(pytest.fail, "--only", "brokers", "--only", "12", "--dry-run") == 0
+    assert (rolls.values("round", "ids"), "only the last --only" in rolls.errors) == ([[12]], True)
+
+
+def test_a_leader_without_followers_and_a_leftover_throttle_are_told_apart(cluster, rolls):
+    rolls.file.write_text(
+        f'{{"yakt_roll":1,"cluster":"{cluster.client.ask("STATUS").pairs["cluster"]}"}}\n{{"id":11,"state":"done"}}\n'
+    )
+    cluster.create_topic("a", assignment=[[12, 11, 13]], configs={"follower.replication.throttled.replicas": "*"})
+    cluster.client.ask("CONFIG SET", "broker/11", **{"follower.replication.throttled.rate": 1000})
+    cluster.lag(11)
+    assert rolls.run(pytest.fail, "--timeout", "0.1") == 5
+    assert "a:0, which broker 12 leads; it is throttled by follower.repl" in rolls.rows[-2]["reason"]
+    cluster.client.ask("TOPIC DELETE", "a")
+    cluster.start(11)
+    rolls.start("--canary", "1h", "--timeout", "3")
+    assert rolls.until("canary")["ms"] == 3_600_000
+    cluster.lag(12, 13)
+    assert (rolls.finish(pytest.fail), "--skip" in rolls.errors) == (5, False)
+    assert rolls.rows[-2]["reason"].startswith("broker 11 has lost all its followers")
+
+
+def test_a_single_replica_that_keeps_its_records_stops_nothing(cluster, rolls):
+    cluster.create_topic("single", assignment=[[12]])
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0})
+    producer.produce("single", b"record")
+    assert producer.flush(WAIT_S) == 0
+
+    def stop(one):
+        assert "log_ends" in rolls.file.read_text()
+        cluster.stop(one)
+
+    assert rolls.run(stop, "--only", "12", "--except-unavoidable", start=cluster.start) == 0
+    cluster.client.ask("TOPIC DELETE", "single")
 
 
 def test_a_node_can_name_the_brokers(cluster, tmp_path, capsys):

@@ -2,6 +2,8 @@
 
 Brokers fail only while a command runs or no roll does, and so before the roll's next check. Every round is compared
 with what the test knows about the brokers, without WHATIF. The seed fixes the choices, but not the timing.
+
+Simulated brokers always return healthy, so a second test runs on `ModelBrokers`, which can return broken.
 """
 
 import random
@@ -11,6 +13,7 @@ from collections import Counter
 
 import pytest
 
+from tests.ops.roll.model_brokers import ModelBrokers
 from tests.ops.roll.rolls import WAIT_S, Rolls
 from yakt.testing import KafkaCluster
 
@@ -120,3 +123,29 @@ def test_no_restart_is_unsafe_at_the_time_of_its_check(tmp_path, seed):
                 break
         print(dict(chaos.counts))
         assert (chaos.finished, rolls.file.exists()) == (set(cluster.broker_ids), False)
+
+
+@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.parametrize("change", [None, "cannot lead", "no disk", "empty disk", "refilled disk"])
+async def test_a_bad_change_reaches_only_the_first_round(tmp_path, monkeypatch, autojump_clock, change, seed):
+    async def roll_with_interruptions():
+        for kill_after_s in (*(chance.uniform(0, 60) for _ in range(3)), 1000):
+            if (outcome := await kafka.roll(kill_after_s, parallel=parallel, except_unavoidable=True)) != "killed":
+                break
+        return outcome
+
+    chance, ids = random.Random(seed), list(range(11, 20))
+    assignment = [[one] for one in ids]
+    assignment += [[one, *chance.sample(sorted({*ids} - {one}), chance.randint(1, 2))] for one in ids]
+    kafka = ModelBrokers(monkeypatch, tmp_path / "roll", assignment, len(ids))
+    kafka.change, kafka.shrink_s, parallel = change, chance.uniform(30, 45), chance.randint(1, 3)
+    if change is not None:
+        reason = await roll_with_interruptions()
+        assert reason.startswith("broker 11 ")
+        assert ("orders:9" if change == "cannot lead" else "orders:0") in reason
+        assert [row["ids"] for row in kafka.rows if row["_"] == "round"] == [kafka.restarted]
+        kafka.change = None
+        for one in kafka.restarted:  # The operator follows the advice, and finds the disks again.
+            kafka.restart(one)
+            vars(kafka.partitions[one - 11]).update(end=100, first_epoch=0)
+    assert (await roll_with_interruptions(), sorted(kafka.restarted)) == ("finished", ids)

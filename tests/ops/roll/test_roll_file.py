@@ -2,10 +2,13 @@
 
 import errno
 import os
+import sys
 
 import pytest
 
-from yakt.ops.roll.roll_file import Entry, RollFileError, open_roll_file
+from tests.ops.syncs import link_elsewhere, record_syncs
+from yakt.ops.roll.roll_file import Before, Entry, RollFileError, open_roll_file
+from yakt.ops.roll.single_replicas import Position
 
 STORED = (
     b'{"yakt_roll":1,"cluster":"c"}\n{"id":11,"state":"pending"}\n{"id":11,"state":"started","is_reachable":true}\n'
@@ -61,3 +64,28 @@ def test_a_full_disk_leaves_the_recorded_states(tmp_path, monkeypatch):
         with pytest.raises(RollFileError, match="No space left"), open_roll_file(one) as file:
             file.begin("c", [12])
     assert ([*tmp_path.iterdir()], path.read_bytes()) == ([path], STORED)
+
+
+@pytest.mark.skipif(sys.platform == "darwin", reason="macOS syncs with fcntl")
+def test_each_line_and_the_directory_that_really_holds_the_file_are_synced(tmp_path, monkeypatch):
+    synced = record_syncs(monkeypatch)
+    with open_roll_file(link_elsewhere(tmp_path)) as file:
+        file.begin("c", [11])
+        file.record(Entry(11, "started", True))
+        file.remove()
+    assert synced == [30, 58, ["target"], len(STORED), []]
+
+
+def test_the_state_before_a_restart_and_the_verdict_on_a_canary_are_stored_once(tmp_path):
+    before = Before([("gone", 3)], {"id": {0: Position(100, 2)}})
+    (path := tmp_path / "roll").write_bytes(STORED)
+    with open_roll_file(path) as file:
+        file.record(Entry(12, "started", before=before))
+        for _ in range(2):
+            file.change([12], state="done", canary="passed")
+    assert path.read_bytes().removeprefix(STORED).splitlines() == [
+        b'{"id":12,"state":"started","before":{"offline":[["gone",3]],"log_ends":{"id":{"0":[100,2]}}}}',
+        b'{"id":12,"state":"done","canary":"passed"}',
+    ]
+    with open_roll_file(path) as file:
+        assert file.before[12] == before

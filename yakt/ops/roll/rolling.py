@@ -154,7 +154,7 @@ class Roll:
         if not check.description.may_alter:
             complain(
                 "yakt: warning: the user lacks Alter on the cluster, so the roll cannot return leaderships to "
-                "restarted brokers"
+                "restarted brokers, and may restart several before it notices that they cannot lead"
             )
         if unknown := set(self._rules.except_topics) - {topic.name for topic in check.description.topics}:
             complain(printable(f"yakt: warning: --except names topics that do not exist: {', '.join(sorted(unknown))}"))

@@ -123,6 +123,14 @@ async def test_a_cancellation_that_kafka_refuses_is_reported_and_repeated(kafka,
     assert (run.status, disk.is_failed, kafka.replicas("t0")) == (5, False, [[3, 1]])
 
 
+async def test_a_plan_knows_the_disks_of_more_brokers_than_are_asked_at_once(kafka, path):
+    kafka.live = kafka.registered = set(range(1, 11))
+    kafka.mount(10, 10 * K)
+    kafka.create("logs", [1], size=20 * K)
+    with pytest.raises(YaktError, match="broker 10 lacks disk space"):
+        await plan_for(kafka, path, drain={1}, avoid=set(range(2, 10)))
+
+
 async def test_a_plan_counts_a_volume_with_two_directories_once(kafka, path):
     kafka.live = kafka.with_one_volume = {1, 2}
     kafka.mount(1, 100 * K), kafka.mount(2, 100 * K, 100 * K)

@@ -1,0 +1,148 @@
+"""Brokers in memory for whole rolls on a virtual clock. Unlike simulated ones, they can return from a restart broken.
+
+As in Kafka, a leader drops followers that cannot fetch from it only after `shrink_s`.
+"""
+
+import json
+from dataclasses import dataclass
+from math import inf
+from types import SimpleNamespace
+
+import trio
+from msgspec.structs import replace
+
+from tests.ops.brokers.descriptions import described, quorum
+from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.messages import list_offsets, replicas, topics
+from yakt.ops.brokers.liveness import Liveness
+from yakt.ops.roll import rolling
+from yakt.ops.roll.report import Report
+from yakt.ops.roll.roll_file import Entry, open_roll_file
+from yakt.ops.roll.rounds import Rules
+
+DOWN_S = 3
+
+
+@dataclass
+class Partition:
+    replicas: tuple
+    leader: int
+    isr: tuple
+    led_since: float = 0
+    epoch: int = 0
+    first_epoch: int = 0
+    end: int = 100
+
+
+class ModelBrokers:
+    """Stands in for the prober, the links and the restart commands. `change` is what a restart does to a broker."""
+
+    cluster_id = "model"
+
+    def __init__(self, monkeypatch, path, assignment, count):
+        self.links, self.path, self.count = self, path, count
+        self.partitions = [Partition(tuple(one), one[0], tuple(one)) for one in assignment]
+        self.change, self.faults, self.down_until = None, {}, {}
+        self.demoted, self.restarted, self.rows, self.doubts = set(), [], [], []
+        self.shrink_s, self.election_error = 45, 0
+
+        async def run_commands(restarts, *_):
+            for server in restarts.watchers:
+                self.restarted.append(server.id)
+                self.restart(server.id, self.change)
+                restarts._file.record(Entry(server.id, "restarted"))
+
+        async def connect(watcher):
+            watcher.is_reachable = True
+
+        monkeypatch.setattr(rolling, "describe_cluster", ModelBrokers.describe)
+        monkeypatch.setattr(rolling.Restarts, "run", run_commands)
+        monkeypatch.setattr(rolling.StopWatcher, "connect", connect)
+        monkeypatch.setattr("yakt.ops.roll.roll_file.sync_file", lambda _: None)
+        monkeypatch.setattr("yakt.ops.roll.roll_file.sync_path", lambda _: None)
+
+    async def roll(self, kill_after_s=inf, canary_s=None, timeout_s=10, only="brokers", **rules):
+        """Returns "finished", "killed", or why the roll has stopped."""
+        report = Report(as_json=True)
+        report.output.write = lambda line: self.rows.append(json.loads(line))
+        with open_roll_file(self.path) as file, trio.move_on_after(kill_after_s):
+            try:
+                await rolling.Roll(
+                    prober=self, file=file, report=report, rules=Rules(only, **rules), command=[],
+                    timeout_s=timeout_s, pause_s=0, canary_s=canary_s,
+                ).run()  # fmt: skip
+            except rolling.StoppedError as exc:
+                return str(exc)
+            return "finished"
+        return "killed"
+
+    @property
+    def canaries(self):
+        return [row["ids"] for row in self.rows if row["_"] == "canary"]
+
+    def restart(self, broker, fault=None, down_s=DOWN_S):
+        self.faults[broker], self.down_until[broker] = fault, trio.current_time() + down_s
+        self._advance()
+        for one in self.partitions:
+            if one.replicas == (broker,) and fault == "empty disk":
+                one.end = 0
+            elif one.replicas == (broker,) and fault == "refilled disk":
+                one.first_epoch = one.epoch + 1
+
+    def _down(self):
+        return {one for one, until in self.down_until.items() if trio.current_time() < until}
+
+    def _offline(self, partition):
+        is_lost = len(partition.replicas) == 1 and self.faults.get(partition.replicas[0]) == "no disk"
+        return partition.replicas if is_lost else tuple(self._down().intersection(partition.replicas))
+
+    def _elect(self, partition, leader):
+        if leader != partition.leader:
+            partition.leader, partition.led_since, partition.epoch = leader, trio.current_time(), partition.epoch + 1
+
+    def _advance(self):
+        for one in self.partitions:
+            online = tuple(member for member in one.replicas if member not in self._offline(one))
+            in_sync = tuple(member for member in one.isr if member in online)
+            if one.leader not in in_sync:
+                self._elect(one, min(in_sync, key=self.demoted.__contains__, default=-1))
+            if one.leader == -1:
+                continue
+            if self.faults.get(one.leader) != "cannot lead":
+                one.isr = online
+            else:
+                one.isr = (one.leader,) if trio.current_time() - one.led_since >= self.shrink_s else in_sync
+
+    async def describe(self):
+        await trio.sleep(0.01)
+        self._advance()
+        found = described([], count=self.count, fenced=self._down(), quorum=quorum((1,)), doubts=[*self.doubts])
+        partitions = tuple(
+            replicas.MetadataResponsePartition(0, n, one.leader, one.epoch, one.replicas, one.isr, self._offline(one))
+            for n, one in enumerate(self.partitions)
+        )
+        return replace(found, topics=[replace(found.topics[0], partitions=partitions)])
+
+    async def probe(self):
+        return Liveness(None, None, quorum((1,)), None, {*range(11, 11 + self.count)} - self._down(), {})
+
+    async def ask_any(self, _api, request, _trouble_of):
+        """Answer ElectLeaders."""
+        results = []
+        for number in request.topic_partitions[0].partitions:
+            one = self.partitions[number]
+            code = ErrorCode.ELECTION_NOT_NEEDED if one.replicas[0] in self.demoted else self.election_error
+            if not code:
+                self._elect(one, one.replicas[0])
+            results.append(SimpleNamespace(partition_id=number, error_code=code))
+        topic = SimpleNamespace(topic="orders", partition_result=results)
+        return topics.ElectLeadersResponse(replica_election_results=(topic,))
+
+    async def ask_broker(self, _broker, _api, request):
+        """Answer ListOffsets."""
+        results = []
+        for asked in request.topics[0].partitions:
+            one = self.partitions[asked.partition_index]
+            position = (one.end, one.epoch) if asked.timestamp == list_offsets.LATEST else (0, one.first_epoch)
+            results.append(list_offsets.ListOffsetsPartitionResponse(asked.partition_index, 0, -1, *position))
+        return list_offsets.ListOffsetsResponse(topics=(list_offsets.ListOffsetsTopicResponse("orders", results),))

@@ -1,0 +1,102 @@
+"""Whole rolls on `ModelBrokers`: who is watched and for how long, and what a broker must come back with."""
+
+import pytest
+import trio
+
+from tests.ops.reassign.executor.model_cluster import later
+from tests.ops.roll.model_brokers import ModelBrokers, Partition
+from yakt.kafka.error_codes import ErrorCode
+from yakt.ops.brokers.description import Doubt
+
+RING = [[11, 12, 13], [12, 13, 14], [13, 14, 15], [14, 15, 16], [15, 16, 11], [16, 11, 12]]
+"""The racks make the order of restarts 11, 14, 12, 15, 13, 16."""
+LOST = "broker {} has lost all its followers".format
+
+
+@pytest.fixture
+def kafka(monkeypatch, tmp_path, autojump_clock):
+    return ModelBrokers(monkeypatch, tmp_path / "roll", RING, 6)
+
+
+@pytest.mark.parametrize(("parallel", "canaries"), [(1, [11]), (2, [11, 14])])
+async def test_a_healthy_roll_takes_one_watch_longer_even_if_it_is_resumed(kafka, parallel, canaries):
+    assert await kafka.roll(canary_s=0, parallel=parallel) == "finished"
+    plain_s = trio.current_time()
+    assert await kafka.roll(kill_after_s=53, parallel=parallel) == "killed"
+    assert await kafka.roll(parallel=parallel) == "finished"
+    assert (kafka.canaries, trio.current_time() - 2 * plain_s) == ([canaries], pytest.approx(47, abs=3))
+
+
+async def test_a_roll_of_one_broker_is_watched_too(kafka):
+    kafka.change = "cannot lead"
+    assert LOST(13) in await kafka.roll(only=frozenset([13]))
+
+
+async def test_damage_that_shows_in_the_last_round_is_no_success(kafka):
+    kafka.change, kafka.shrink_s = "cannot lead", 0
+    assert LOST(13) in await kafka.roll(only=frozenset([13]), canary_s=0)
+
+
+async def test_a_broker_that_was_repaired_by_hand_does_not_vouch_for_the_command(kafka):
+    kafka.change = "cannot lead"
+    assert LOST(11) in await kafka.roll()
+    assert LOST(11) in await kafka.roll(skip=frozenset([11, 12]))
+    kafka.restart(11)
+    assert (LOST(14) in await kafka.roll(), kafka.restarted) == (True, [11, 14])
+
+
+async def test_the_canary_is_the_first_broker_that_leads(kafka):
+    kafka.demoted = {11}
+    kafka.partitions.append(Partition((11,), 11, (11,)))  # Nobody has to fetch this one.
+    assert (await kafka.roll(except_unavoidable=True), kafka.canaries) == ("finished", [[14]])
+    assert {"_": "restarted", "id": 11, "elected": 0, "unelected": 0} in kafka.rows
+
+
+async def test_without_elections_the_roll_stops_once_a_broken_broker_has_taken_over(kafka):
+    kafka.change, kafka.election_error = "cannot lead", ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+    assert (LOST(11) in await kafka.roll(timeout_s=60), kafka.restarted) == (True, [11, 14, 12])
+
+
+@pytest.mark.parametrize("down_s", [0.001, 3])
+async def test_a_canary_that_keeps_crashing_never_passes(kafka, nursery, down_s):
+    for seconds in range(20, 200, 20):
+        later(nursery, seconds, lambda: kafka.restart(11, down_s=down_s))
+    assert ("broker 11 " in await kafka.roll(timeout_s=60), kafka.restarted) == (True, [11])
+
+
+async def test_time_without_an_active_controller_does_not_count_as_watched(kafka, nursery):
+    kafka.change, kafka.shrink_s = "cannot lead", 70
+    later(nursery, 40, lambda: kafka.doubts.append(Doubt("no active controller")))
+    later(nursery, 45, kafka.doubts.clear)
+    assert (LOST(11) in await kafka.roll(), kafka.restarted) == (True, [11])
+
+
+async def test_a_file_without_a_verdict_gets_its_canary_when_it_is_resumed(kafka):
+    kafka.path.write_text('{"yakt_roll":1,"cluster":"model"}\n{"id":11,"state":"done"}\n')
+    kafka.faults[11] = "cannot lead"
+    assert (LOST(11) in await kafka.roll(), kafka.restarted) == (True, [])
+
+
+@pytest.mark.parametrize("fault", ["no disk", "empty disk"])
+async def test_a_lost_partition_can_be_accepted_but_not_overlooked_by_a_repeated_restart(kafka, capsys, fault):
+    kafka.partitions.append(Partition((11,), 11, (11,)))
+    kafka.change = fault
+    await kafka.roll(kill_after_s=1, except_unavoidable=True)
+    kafka.path.write_text(kafka.path.read_text().replace('"restarted"', '"started"'))
+    reason = await kafka.roll(except_unavoidable=True)
+    assert ("orders:6" in reason, reason.endswith("--except orders")) == (True, True)
+    assert await kafka.roll(except_topics=("orders",)) == "finished"
+    assert "orders:6" in capsys.readouterr().err
+
+
+async def test_a_partition_that_was_offline_before_stops_nothing(kafka):
+    kafka.partitions.append(Partition((11,), 11, (11,)))
+    kafka.change = kafka.faults[11] = "no disk"
+    await kafka.roll(kill_after_s=1, except_unavoidable=True)
+    assert await kafka.roll(except_unavoidable=True, canary_s=1) == "finished"
+
+
+async def test_a_loss_beyond_the_first_request_is_found(kafka, nursery):
+    kafka.partitions += [Partition((11,), 11, (11,)) for _ in range(1001)]
+    later(nursery, 1, lambda: setattr(kafka.partitions[-1], "end", 99))
+    assert "only replica: orders:1006." in await kafka.roll(except_unavoidable=True)
