@@ -5,9 +5,11 @@ import select
 import socket
 
 import pytest
+from msgspec.structs import replace
 
 from tests.ops.brokers.descriptions import described
 from yakt import cli
+from yakt.ids import ZERO_UUID, format_uuid
 from yakt.kafka.messages.topics import OngoingPartitionReassignment
 from yakt.line.grammar import parse
 from yakt.ops.brokers.description import DescribedCluster, Doubt
@@ -74,3 +76,14 @@ def test_any_other_command_connects_to_nothing(line, capsys, monkeypatch):
         assert cli.main([*line.split(), "--bootstrap-server", address, "--server", address]) == 2
         assert not select.select([listener], [], [], 0)[0]
     assert capsys.readouterr().err.count("run yakt follow") == 2
+
+
+def test_topics_without_ids_are_told_apart_and_get_no_invented_id():
+    description = described([[11, 12]])
+    topics = [replace(description.topics[0], name=name, topic_id=ZERO_UUID) for name in ("a", "b")]
+    reads = Reads(DescribedCluster(replace(description, topics=topics)), 0)
+    placeholder = format_uuid(b"no id 0000000000")
+    for line in b"TOPIC LIST full=true", b"TOPIC SHOW a", b"PARTITION LIST full=true":
+        found = reads.answer(*read_of(parse(line).request))
+        assert found.rows
+        assert placeholder not in str((found.pairs, found.rows))

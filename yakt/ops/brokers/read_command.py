@@ -54,6 +54,8 @@ def run(words: Sequence[str]) -> int:
             if reads is None:
                 description, replica_logs = trio.run(_describe, arguments, read)
                 warnings.extend(doubt.text for doubt in description.doubts)
+                for caveat in description.caveats:
+                    complain(f"yakt: warning: {caveat}")
                 reads = Reads(DescribedCluster(description), time.time_ns() // 1_000_000, replica_logs)
             found = reads.answer(read, min_offset)
         except RefusedError as refusal:

@@ -85,6 +85,9 @@ class Reads:
         unknown = ["shutting_down", "deleted_partitions"]
         unknown += ["epoch", "reassigning"] if description.quorum is None else []
         rows = [Row(row.kind, _with_null(row.pairs, *_UNKNOWN_KEYS[row.kind])) for row in found.rows]
+        if not description.has_topic_ids:
+            rows = [Row(row.kind, _with_null(row.pairs, "id" if row.kind == "topic" else "topic_id")) for row in rows]
+            unknown.append("id")
         return Answer(_with_null(found.pairs, *unknown), rows)
 
     def _what_if(self, question: what_if.Question) -> Answer:
