@@ -78,6 +78,8 @@ COMMAND_ROWS: Mapping[str, tuple[str, str]] = {
     "BROKER CHANGE": ("1 port=2", "ALTER cluster/"),
     "BROKER UNREGISTER": ("1", "ALTER cluster/"),
     "BROKER FENCE": ("1", "ALTER cluster/"),
+    "BROKER DEMOTE": ("1", "ALTER cluster/"),
+    "BROKER PROMOTE": ("1", "ALTER cluster/"),
     "BROKER LIST": ("", "DESCRIBE cluster/"),
     "BROKER SHOW": ("1", "DESCRIBE cluster/"),
     "TOPIC CREATE": ("t", "CREATE topic/t"),
@@ -235,6 +237,7 @@ def application_of(service: NodeService) -> Application:
         disk_bytes=None,
         certificate_expires_at=None,
         last_fetch_seconds=None,
+        crashes=None,
     )
     return Application(service, quiet, frozenset(), {"http": Traffic()}, trio.Event())
 

@@ -65,7 +65,14 @@ class Closed:
             await self.ok("admin", line)
 
     async def http(self, user: str, method: str, path: str, body: object = None) -> tuple[int, str]:
-        names = ("commit_seconds", "fsync_seconds", "disk_bytes", "certificate_expires_at", "last_fetch_seconds")
+        names = (
+            "commit_seconds",
+            "fsync_seconds",
+            "disk_bytes",
+            "certificate_expires_at",
+            "last_fetch_seconds",
+            "crashes",
+        )
         quiet = SimpleNamespace(elections=0, **dict.fromkeys(names))
         application = Application(self.server.service, quiet, frozenset(), {"http": Traffic()}, trio.Event())
         path, _, query = path.partition("?")

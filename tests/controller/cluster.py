@@ -207,6 +207,7 @@ TABLES = (
     "scram",
     "tokens",
     "requests",
+    "signs",
 )
 HAS_OWN_OFFSET = ("ClosedBroker", "RememberedRequest")
 

@@ -41,6 +41,8 @@ CRCS = [
     (c.UnregisterController(3000), 0x1106A0AB),
     (c.UnregisterBroker(1), 0x15854066),
     (c.FenceBroker(1), 0x87F99115),
+    (c.DemoteBroker(1), 0x13B73434),
+    (c.PromoteBroker(1), 0xBEE05B3D),
     (c.CreateTopic("t"), 0xAD69C5ED),
     (c.CreateTopic("t", 3, 3, None, (("retention.ms", "60000"),)), 0xA8DB473A),
     (c.CreateTopic("t", assignment=((1, 2), (2, 1))), 0x1DE9991A),

@@ -18,6 +18,8 @@ COMMANDS: list[c.Command] = [
     *(c.HeartbeatBroker(broker_id) for broker_id in (1, 2, 3)),
     c.HeartbeatBroker(1, shutdown=True),
     c.FenceBroker(1),
+    c.DemoteBroker(1),
+    c.PromoteBroker(1),
     c.RegisterBroker(2, "h", 1),
     c.UnregisterBroker(1),
     c.AllocateProducerIds(1, 1),

@@ -29,6 +29,8 @@ COMMANDS: st.SearchStrategy[Command] = st.one_of(
     st.builds(c.ChangeBroker, BROKERS, host=st.sampled_from([None, "h", "g"])),
     st.builds(c.UnregisterBroker, BROKERS),
     st.builds(c.FenceBroker, BROKERS),
+    st.builds(c.DemoteBroker, BROKERS),
+    st.builds(c.PromoteBroker, BROKERS),
     st.builds(
         c.CreateTopic, TOPICS, st.integers(0, 4), st.integers(1, 3), configs=st.lists(CONFIGS, max_size=1).map(tuple)
     ),

@@ -37,8 +37,8 @@ async def test_the_dashboard_and_the_alerts_ask_for_metrics_that_exist(tmp_path:
         text = (TOOLS / file).read_text(encoding="utf-8")
         asked = set(re.findall(r"\b(?:yakt|process)_\w+", text))
         assert len(asked) > 10
-        # A healthy voter has no samples of these two. tests/ops/follow and test_failures.py ask for them.
-        assert asked - {"yakt_follow_last_fetch_seconds", "yakt_health_codes"} <= served, file
+        # A healthy voter has no samples of these. Tests of failures and of `yakt follow` ask for them.
+        assert asked - {"yakt_follow_last_fetch_seconds", "yakt_health_codes", "yakt_broker_signs"} <= served, file
 
 
 @pytest.mark.processes

@@ -116,3 +116,18 @@ def test_a_count_that_the_loaded_lists_cannot_prove_is_a_lower_bound(show: Any, 
         lines = ["110 partitions offline: big:0, big:1, big:2 and 107 more", "At least 30 partitions under min ISR"]
         expect(page.locator("#verdict h1 .finding")).to_have_text(lines)
         expect(page.locator("#topics .state")).to_have_text(["110 offline", "at least 30 under min ISR"])
+
+
+def test_a_degraded_broker_is_named_with_its_sign_and_its_demotion(tmp_path: Any, show: Any) -> None:
+    with open_nodes(tmp_path, count=1) as nodes:
+        node = nodes[0]
+        run(node, *(f"BROKER REGISTER {one} host=b port=9092 session=3600000 alive=true" for one in (11, 12, 13)))
+        run(node, "TOPIC CREATE orders assignment=[[12,13,11],[13,12,11]]")
+        for number, leader in enumerate((12, 13)):
+            epoch = node.lines(f"BROKER SHOW {leader}")[0]["epoch"]
+            run(node, f"PARTITION ISR orders:{number} broker={leader} epoch={epoch} leader-epoch=0 isr=[12,13]")
+        run(node, "BROKER HEARTBEAT 11", "BROKER DEMOTE 11")
+        page = show(node)
+        expect(page.locator("#problems")).to_contain_text("Broker 11 was dropped from the ISRs", timeout=60_000)
+        expect(page.locator("#problems")).not_to_contain_text("The quorum needs attention")
+        expect(page.get_by_role("row", name="Broker 11")).to_contain_text("degraded (dropped), demoted")

@@ -66,6 +66,9 @@ class ListeningBroker:
 
     async def connect(self, address):
         self.heartbeats, self.fetches = await self.open(address), await self.open(address)
+        await self.fetch()
+
+    async def fetch(self):
         request = replace(fetching(0, 0, 0), cluster_id=self._cluster_id, replica_state=FetchReplicaState(self.id))
         await self.fetches.ask(apis.FETCH, request)
 

@@ -64,6 +64,7 @@ tests:
       - { series: 'yakt_partitions_under_replicated{job="yakt", instance="a"}', values: '7x100' }
       - { series: 'yakt_brokers{job="yakt", instance="a", state="fenced"}', values: '1x100' }
       - { series: 'yakt_brokers{job="yakt", instance="a", state="unfenced"}', values: '2x100' }
+      - { series: 'yakt_broker_signs{job="yakt", instance="a", broker="11", sign="stalled"}', values: '1x100' }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 40m
@@ -81,6 +82,7 @@ tests:
           - { labels: '{alertname="YaktPartitionsBelowMinIsr"}', value: 1 }
           - { labels: '{alertname="YaktPartitionsUnderReplicated"}', value: 1 }
           - { labels: '{alertname="YaktBrokersFenced"}', value: 1 }
+          - { labels: '{alertname="YaktBrokerDegraded"}', value: 1 }
 
   - name: yakt follow sees one of Kafka's three controllers lost after two minutes, and no leader after ten
     interval: 30s

@@ -225,6 +225,16 @@ groups:
             `yakt broker list counts=true` shows the brokers with out_of_sync=. For other causes, such as a broker that
             was unregistered, `yakt explain TOPIC:PARTITION` says what helps.
 
+      - alert: YaktBrokerDegraded
+        expr: max by (job, broker, sign) (yakt_broker_signs) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: broker {{ $labels.broker }} sends heartbeats, but is {{ $labels.sign }}."
+          description: >-
+            Unless it is demoted, its partitions may take no writes. `yakt explain broker/ID` says what to check, and what
+            a demotion would cost.
+
       - alert: YaktBrokersFenced
         expr: max by (job) (yakt_brokers{state="fenced"}) > 0
         for: 5m

@@ -49,7 +49,7 @@ settings:
     # A dynamic quorum (KIP-853): brokers need only the address of the Service, but must run Kafka 3.9 or later.
     kraft_version: 1
   controller:
-    # With true, a broker is fenced as soon as its process ends (docs/broker-crashes.md). The nodes then connect to the
+    # With true, a broker is fenced as soon as its process ends (docs/broker-failures.md). The nodes then connect to the
     # brokers' pods, which networkPolicy.extraEgress must allow if networkPolicy.allowExternalEgress is false.
     detect_broker_crashes: null
 

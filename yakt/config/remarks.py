@@ -1,10 +1,11 @@
-"""Warns about valid values that look like another program's notation, but mean something else here."""
+"""Warns about valid values that have no effect, or that look like another program's notation for something else."""
 
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
 from yakt.config.settings import Config
+from yakt.metadata.demotion import Sign
 
 _VARIABLE = re.compile(r"\$\{[^}]*\}|\$\([^)]*\)|\$[A-Za-z_]\w*|\{\{[^}]*\}\}|%[A-Za-z](?![A-Za-z0-9])")
 """As shells, Kubernetes, templates and systemd write them."""
@@ -23,6 +24,8 @@ def notation_warnings(config: Config) -> Iterator[str]:
             yield f'"{path}" is used as it is written: {variable[0]} is not replaced in a path @ $.{key}'
     if re.search("[,;]|:/", str(config.node.data)):
         yield f'"{config.node.data}" is treated as one directory name: a node has only one data directory @ $.node.data'
+    if Sign.UNREACHABLE in config.controller.demote_brokers_on and not config.controller.detect_broker_crashes:
+        yield '"unreachable" has no effect without detect_broker_crashes = true @ $.controller.demote_brokers_on'
     for table, principals in (("controller", config.controller.super_users), ("access", config.access.super_users)):
         for index, principal in enumerate(principals):
             if (remark := _of_principal(principal)) is not None:

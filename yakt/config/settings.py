@@ -9,6 +9,7 @@ from typing import Annotated, Literal, TypeAlias
 import attrs
 
 from yakt.ids import NodeId
+from yakt.metadata.demotion import Sign
 from yakt.net.address import Address
 from yakt.net.certificates import PrincipalRule
 
@@ -41,6 +42,7 @@ _KRaftVersion: TypeAlias = Annotated[int, Between(0, 1)]
 _Partitions: TypeAlias = Annotated[int, Between(1, 10_000)]  # as many as Kafka creates in one operation
 _Principal: TypeAlias = Annotated[str, Form(r"[^:\x00-\x1f]+:[^\x00-\x1f]+", "TYPE:NAME, such as User:admin")]
 _Property: TypeAlias = Annotated[str, Form(r"[a-z.]+ *=[^\x00-\x1f]*", "NAME=VALUE, such as log.retention.hours=720")]
+_Sign: TypeAlias = Annotated[str, Form("|".join(Sign), '"stalled", "unreachable" or "dropped"')]
 SecurityProtocol: TypeAlias = Annotated[
     str, Form("(SASL_)?(PLAINTEXT|SSL)", 'choose "PLAINTEXT", "SSL", "SASL_PLAINTEXT" or "SASL_SSL"')
 ]
@@ -155,6 +157,10 @@ class ControllerConfig:
     """The brokers' defaults and limits, against which the configs of topics and groups are validated."""
     detect_broker_crashes: bool = False
     """Whether the active controller connects to the brokers' ports, to fence a broker as soon as its process ends."""
+    demote_brokers_on: tuple[_Sign, ...] = ()
+    """The signs of a degraded broker after which the active controller demotes it."""
+    demotion_ms: _LongMilliseconds = 600_000
+    """How long an automatic demotion lasts after the broker's last sign."""
 
 
 @attrs.frozen

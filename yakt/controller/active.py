@@ -13,6 +13,7 @@ from typing import TypeAlias, cast
 import msgspec
 from msgspec.structs import replace
 
+from yakt.controller.auto_demotion import AutoDemoter
 from yakt.controller.background import BackgroundWork
 from yakt.controller.crashes import CrashDetector
 from yakt.controller.decide import DECIDE
@@ -112,12 +113,12 @@ class ActiveController:
         controller continues.
         """
         self.sessions = BrokerSessions(now)
-        self.crashes: CrashDetector | None = None
-        """Set by a node that detects the crashes of brokers."""
         self.delta = MetadataDelta(image)
         self.delta.end_offset = next_offset
+        jobs = PartitionJobs()
+        self._demoter = AutoDemoter(self.delta, settings, self.sessions, jobs, now)
         self._context = DecisionContext(
-            settings, self.sessions, new_uuid, random, next_offset, now, now_ms, PartitionJobs(),
+            settings, self.sessions, new_uuid, random, next_offset, now, now_ms, jobs, self._demoter,
             quorum=quorum,
         )  # fmt: skip
         self._writer = RecordWriter(self.delta, self._context)
@@ -130,6 +131,7 @@ class ActiveController:
         self._background = BackgroundWork(image, self._context, self._writer.write_own)
         self._observed_until = Instant(-math.inf)
         open_sessions(image, self._context)
+        self._demoter.detector.inherit_signs()
         self._write_first_records()
 
     def _write_first_records(self) -> None:
@@ -147,6 +149,15 @@ class ActiveController:
     def end_offset(self) -> Offset:
         """The end that the log will have: one past the last record that is decided."""
         return Offset(self._context.next_offset)
+
+    @property
+    def crashes(self) -> CrashDetector | None:
+        """The detector of crashes. A node sets it if it probes the brokers' ports."""
+        return self._demoter.crashes
+
+    @crashes.setter
+    def crashes(self, detector: CrashDetector | None) -> None:
+        self._demoter.crashes = detector
 
     @property
     def is_deciding(self) -> bool:
@@ -434,6 +445,10 @@ class ActiveController:
     def note_observer(self, now: Instant) -> None:
         """An observer has fetched: for a while, keep the log growing, so that it learns that it is up to date."""
         self._observed_until = Instant(now + OBSERVED_S)
+
+    def note_fetch(self, broker_id: int, now: Instant) -> None:
+        """An observer with this id has asked for the log or a snapshot. If it is a broker, it is not stalled."""
+        self._demoter.detector.note_fetch(broker_id, now)
 
     def register_controllers(self, controllers: Iterable[RegisterControllerRecord], now: Instant, now_ms: int) -> None:
         """Register the nodes of the quorum as they describe themselves to their peers, where that is new."""

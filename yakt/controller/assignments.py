@@ -1,7 +1,7 @@
 """Decides which brokers hold a partition: creating and deleting one, and reassignments (KIP-455)."""
 
 from yakt.controller.decision import Decision, DecisionContext
-from yakt.controller.leader_election import ElectionType, PartitionTarget
+from yakt.controller.leader_election import ElectionType, PartitionTarget, first_leader
 from yakt.controller.partition_change import build, default_directory, election_type
 from yakt.controller.replaced_disks import emptied_replicas, last_in_sync
 from yakt.controller.topics import active_members, check_assignment, check_new_assignment, replication_of
@@ -68,7 +68,7 @@ def _first_isr_and_leader(state: State, command: CreatePartition, replicas: Brok
             key="isr",
             live=list(active),
         )
-    leader = isr[0] if command.leader is None else command.leader
+    leader = first_leader(state, isr) if command.leader is None else command.leader
     if leader not in isr:
         raise errors.invalid_assignment(f"broker {leader} cannot lead: it is not in the ISR {_list(isr)}", key="leader")
     return isr, leader

@@ -1,7 +1,7 @@
 """The background work of the active controller, which is done one operation at a time.
 
 The controller fences brokers whose sessions have ended, finishes the partition changes that follow when brokers
-join or leave, holds periodic elections, and removes expired delegation tokens.
+join, leave or are demoted, holds periodic elections, and removes expired delegation tokens.
 
 An operation can fail, as a command can. It is then rolled back and reported, and tried again later; the others go on.
 """
@@ -12,7 +12,7 @@ from typing import TypeAlias
 
 import attrs
 
-from yakt.controller import periodic_elections
+from yakt.controller import demotion, periodic_elections
 from yakt.controller.decision import DecisionContext
 from yakt.controller.handovers import HandoverPlanner
 from yakt.controller.heartbeats import fence_record
@@ -20,6 +20,7 @@ from yakt.controller.partition_change import in_sync_on, lead_leaderless, remove
 from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS, JobKind, PartitionJob
 from yakt.controller.tokens import TokenExpiry
 from yakt.ids import Instant
+from yakt.image.demotion import is_demoted
 from yakt.image.image import MetadataImage
 from yakt.image.partition_table import HAS_LOST_DIRECTORY, LEADERLESS
 from yakt.image.state import State
@@ -75,7 +76,7 @@ class BackgroundWork:
         context = self._context
         if context.jobs:
             return Instant(0.0)  # at once
-        return min(context.sessions.deadline, self._periodic_at, self._retry_at)
+        return min(context.sessions.deadline, context.demoter.deadline, self._periodic_at, self._retry_at)
 
     @property
     def due_since(self) -> float:
@@ -99,6 +100,11 @@ class BackgroundWork:
             jobs.add(JobKind.FENCE_CRASHED, crashed.broker_id, crashed.epoch)
         while (ended := sessions.expire(now)) is not None:
             jobs.add(JobKind.FENCE, ended.broker_id, ended.epoch)
+        if now >= context.demoter.deadline:
+            try:
+                context.demoter.run(now, self._write)
+            except Exception as exc:
+                on_failure("whether a broker is degraded", exc)
         jobs.note_time(now)
         if now >= self._retry_at:
             for job in self._failed:
@@ -160,6 +166,8 @@ class BackgroundWork:
                 if job.keys is None:
                     job.keys = [*reversed(state.partitions.keys_having(LEADERLESS))]
                 return self._lead(state, job, lambda _row: True)
+            case JobKind.DEMOTE | JobKind.FINISH_DEMOTION | JobKind.LEAVE_ISRS if is_demoted(state, job.broker_id):
+                return self._demote(state, job)
             case JobKind.UNMARK:
                 return self._unmark(state, job)
         self._context.jobs.drop_first()
@@ -210,6 +218,14 @@ class BackgroundWork:
         if not job.keys:
             self._context.jobs.drop_first()
         return PIECE_PARTITIONS, OwnOperation([*lead_leaderless(state, self._context.settings, rows)], job.reason)
+
+    def _demote(self, state: State, job: PartitionJob) -> tuple[int, OwnOperation | None]:
+        if job.keys is None:
+            job.keys = list(state.partitions.keys_of(job.broker_id))[::-1]
+        changes = demotion.job_changes(state, self._context.settings, job.kind, job.broker_id, _take(state, job.keys))
+        if not job.keys:
+            self._context.jobs.drop_first()
+        return PIECE_PARTITIONS, OwnOperation([*changes], job.reason)
 
     def _unmark(self, state: State, job: PartitionJob) -> tuple[int, OwnOperation | None]:
         if job.keys is None:

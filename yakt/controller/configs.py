@@ -1,6 +1,6 @@
 """Decides about the configs of topics, brokers, groups and client metrics."""
 
-from yakt.controller import broker_configs, config_warnings, eligible_leaders
+from yakt.controller import broker_configs, config_warnings, demotion, eligible_leaders
 from yakt.controller.config_rules import check_together
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
@@ -10,6 +10,7 @@ from yakt.metadata import config_keys, errors
 from yakt.metadata.broker_keys import DYNAMIC_KEYS
 from yakt.metadata.commands import AlterConfigs, ConfigChange, DeleteConfigs, SetConfigs
 from yakt.metadata.config_keys import CORDONED_LOG_DIRS
+from yakt.metadata.demotion import DEMOTED
 from yakt.metadata.entities import Entity
 from yakt.metadata.limits import SHORT_TEXT_MAX, is_too_long
 from yakt.metadata.records import ConfigRecord, Record
@@ -140,7 +141,10 @@ def _change(
                     f"brokers cannot read the empty items of {key}, so this throttle does not apply: "
                     "remove the extra commas"
                 )
-    return Decision(records, {"warning": _joined(warnings)} if warnings else {})
+    decision = Decision(records, {"warning": _joined(warnings)} if warnings else {})
+    if resource_type == BROKER_CONFIG and (demoted := given.get(DEMOTED)) is not None:
+        return demotion.with_config(decision, name, demoted, context)
+    return decision
 
 
 def _is_unreadable_throttle(value: str) -> bool:

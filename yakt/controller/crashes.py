@@ -50,6 +50,8 @@ PROBES_MAX = 16
 """How many ports of each state are probed at once. So ports that time out cannot delay the detection of a crash."""
 RETRY_MIN_S, RETRY_MAX_S = 0.1, 60.0
 """The bounds of the pause between the probes of an UNPROVEN port, which doubles each time."""
+RETRY_KNOWN_MAX_S = 5.0
+"""The longest pause for a port that has accepted before, so that a repaired broker soon counts as reachable."""
 REFRESH_MIN_S, REFRESHES_PER_S = 1.0, 50
 """OPEN ports are probed again at most this often: for each port, and for all ports together."""
 SUSPECT_DELAYS_S = (0.02, 0.05, 0.1, 0.25, 0.5)
@@ -108,6 +110,11 @@ class _Port:
     retry_s: float = RETRY_MIN_S
     probe: Probe | None = None
     """The probe that is waiting or under way. The result of any other is ignored."""
+    has_accepted: bool = False
+    failures: int = 0
+    """How many probes in a row have failed while the broker was connected. Any doubt resets the count."""
+    is_refusing: bool = False
+    """Whether the last probe was refused, as opposed to unanswered."""
 
 
 @attrs.define
@@ -146,6 +153,7 @@ class CrashDetector:
         self._running: Counter[PortState] = Counter()
         self._fenced_at: dict[int, float] = {}
         """When each broker was last fenced early."""
+        self.crash_count = 0
         self._called_at = self._ticked_at = now
         self.deadline: float = now
         """When `take_probes` must be called next. Any other call can make this earlier."""
@@ -157,6 +165,20 @@ class CrashDetector:
             return []
         ports = (port.number for port in broker.ports.values() if port.state is PortState.OPEN)
         return [number for number in ports if self._claims[broker.host, number] == 1]
+
+    def failing_ports(self, broker_id: int) -> dict[int, int]:
+        """The ports of a live broker that used to accept probes, with the number of failures in a row; for `signs`.
+
+        The port of a listener that the broker has removed refuses connections. A broker cannot remove all of its
+        listeners, so a refusal counts only if all registered ports are failing.
+        """
+        broker = self._brokers.get(broker_id)
+        if broker is None:
+            return {}
+        failing = [port for port in broker.ports.values() if port.failures and port.has_accepted]
+        if len(failing) < len(broker.ports):
+            failing = [port for port in failing if not port.is_refusing]
+        return {port.number: port.failures for port in failing if self._claims[broker.host, port.number] == 1}
 
     def host_of(self, broker_id: int) -> str | None:
         """The IP address that the heartbeats of an unfenced broker come from; None if none has arrived."""
@@ -239,10 +261,14 @@ class CrashDetector:
             return None  # The broker may just have crashed, so this says nothing about the port of the live broker.
         if outcome is Outcome.ACCEPTED:
             port.state, port.since, port.retry_s = PortState.OPEN, now, RETRY_MIN_S
+            port.has_accepted = True
+            port.failures = 0
         else:
             port.state = PortState.UNPROVEN
+            port.failures += 1
+            port.is_refusing = outcome is Outcome.REFUSED
             self._schedule(broker, port, now + port.retry_s)
-            port.retry_s = min(2 * port.retry_s, RETRY_MAX_S)
+            port.retry_s = min(2 * port.retry_s, RETRY_KNOWN_MAX_S if port.has_accepted else RETRY_MAX_S)
         return None
 
     # --- the decision -------------------------------------------------------------------------------------------------
@@ -273,6 +299,7 @@ class CrashDetector:
         if 2 * len(early) > len(early.union(unfenced)):
             return Verdict.OVER_LIMIT
         self._fenced_at[broker.id] = now
+        self.crash_count += 1
         self._sessions.end_by_crash(broker.id, now)
         return Verdict.CRASHED
 
@@ -304,6 +331,7 @@ class CrashDetector:
         if port.probe is not None:
             self._waiting.pop(port.probe, None)
         port.state, port.probe = PortState.UNPROVEN, None
+        port.failures = 0
 
     def _doubt(self, broker: _Broker) -> None:
         """Discard the evidence about a broker. Its next heartbeat starts the probes again."""

@@ -6,6 +6,7 @@ from typing import Protocol, TypeAlias
 
 import msgspec
 
+from yakt.controller.auto_demotion import AutoDemoter
 from yakt.controller.mutation_quotas import MutationQuotas
 from yakt.controller.partition_jobs import PartitionJobs
 from yakt.controller.placement import UsableBrokers
@@ -80,9 +81,9 @@ class DecisionContext(msgspec.Struct, gc=False):
     """Supplies ids, times and randomness to decisions, which are otherwise functions of the state and the command.
 
     `next_offset` is the offset of the first record that is decided; `now_ms` is wall time. `operation_offset` is the
-    offset of the first record of the whole operation while several commands make up one. `sessions`, `jobs` and
-    `mutation_quotas` are the leader's own state, which no record holds. Only a decision's `then` may change the first
-    two.
+    offset of the first record of the whole operation while several commands make up one. `sessions`, `jobs`,
+    `demoter` and `mutation_quotas` are the leader's own state, which no record holds. Only a decision's `then` may
+    change the first two.
     """
 
     settings: ControllerSettings
@@ -93,6 +94,7 @@ class DecisionContext(msgspec.Struct, gc=False):
     now: Instant
     now_ms: int
     jobs: PartitionJobs
+    demoter: AutoDemoter
     operation_offset: int = NO_OPERATION
     mutation_quotas: MutationQuotas = msgspec.field(default_factory=MutationQuotas)
     origin: Origin = NO_ORIGIN

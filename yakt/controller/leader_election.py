@@ -11,16 +11,21 @@ rules that finds an available replica decides:
 
 Rules 2 to 4 are Kafka's. A replica with the mark LOST may be empty, so these rules pass over it. `replaced_disks`
 explains the mark, and `_elect_marked` has the two exceptions.
+
+If one of the available replicas is on a demoted broker, rule 2 considers only the candidates of the best `Rank`, and
+rule 4 prefers them too. So a demoted broker leads only where nobody else can. All other partitions are not ranked.
 """
 
 from collections.abc import Container, Sequence
-from enum import Enum
+from enum import Enum, IntEnum
 
 import msgspec
 
 from yakt.controller.replaced_disks import emptied_replicas, marked_replicas
 from yakt.ids import Uuid
+from yakt.image.demotion import demotion_of, is_demoted, signs_of
 from yakt.image.state import State
+from yakt.metadata.demotion import Demotion
 from yakt.metadata.directories import LOST, UNASSIGNED
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BrokerRow, PartitionRow
@@ -57,6 +62,8 @@ class PartitionTarget(msgspec.Struct, frozen=True, gc=False):
     leader: int | None = None
     is_requested: bool = False
     """Whether somebody has asked for the election, as opposed to the controller holding it by itself."""
+    begins_epoch: bool = False
+    """Whether the partition needs a new leader epoch even if its leader stays."""
 
 
 ANY_LEADER = PartitionTarget()
@@ -75,6 +82,30 @@ class Draft(msgspec.Struct, gc=False):
     last_leader: int = NO_LEADER
     """The replica that led last, if it may return once the ISR and the ELR are empty (KIP-966)."""
     leader: int = NO_LEADER
+
+
+class Rank(IntEnum):
+    """How suitable a broker is as a leader, the best first."""
+
+    NORMAL = 0
+    DEMOTED = 1
+    DEGRADED = 2
+    """The broker shows a sign. A demotion for maintenance must not hand partitions to a broker that does not serve."""
+    DEGRADED_AND_DEMOTED = 3
+
+
+def rank_of(state: State, broker_id: int, also_demoted: int | None = None) -> Rank:
+    """The rank of a broker. `also_demoted` is one that the same operation demotes."""
+    is_degraded = signs_of(state, broker_id) is not None
+    if broker_id == also_demoted or is_demoted(state, broker_id):
+        is_degraded |= demotion_of(state, broker_id) is Demotion.AUTOMATIC
+        return Rank.DEGRADED_AND_DEMOTED if is_degraded else Rank.DEMOTED
+    return Rank.DEGRADED if is_degraded else Rank.NORMAL
+
+
+def first_leader(state: State, isr: Sequence[int]) -> int:
+    """The leader of a new partition: the first in-sync replica, unless that one is demoted."""
+    return min(isr, key=lambda one: rank_of(state, one)) if is_demoted(state, isr[0]) else isr[0]
 
 
 def choose_unclean(row: PartitionRow, available: Sequence[int], *, is_requested: bool) -> int:
@@ -100,6 +131,7 @@ class LeaderElection:
         not_active: int | None,
         new_registration: BrokerRow | None,
         fenced_before: Container[int],
+        also_demoted: int | None,
     ) -> None:
         self._state = state
         self._also_active = also_active
@@ -108,6 +140,10 @@ class LeaderElection:
         self._fenced_before = fenced_before
         self._may_lead: dict[tuple[int, Uuid], bool] = {}
         """Whether a replica on this broker, in this directory, is available; for those that were looked up."""
+        self._also_demoted = also_demoted
+        self._demoted: set[int] = set()
+        """The demoted brokers among those that were looked up."""
+        self._ranks: dict[int, Rank] = {}
 
     def elect(
         self, row: PartitionRow, draft: Draft, target: PartitionTarget, election: ElectionType
@@ -126,6 +162,9 @@ class LeaderElection:
         named = target.leader
         if named is not None and named in available and (named in candidates or election is ElectionType.UNCLEAN):
             return named, named not in candidates
+        if self._demoted and not self._demoted.isdisjoint(available):
+            available.sort(key=self.rank)
+            candidates = self._best_ranked(candidates, available)
         leader = _elect_cleanly(row, draft, candidates, available, election)
         if leader != NO_LEADER:
             return leader, False
@@ -135,11 +174,32 @@ class LeaderElection:
             leader = choose_unclean(row, available, is_requested=target.is_requested)
         return leader, leader != NO_LEADER
 
+    def rank(self, broker_id: int) -> Rank:
+        """The broker's rank during this operation."""
+        if broker_id not in self._ranks:
+            self._ranks[broker_id] = rank_of(self._state, broker_id, self._also_demoted)
+        return self._ranks[broker_id]
+
+    def _best_ranked(self, candidates: tuple[int, ...], available: list[int]) -> tuple[int, ...]:
+        """The candidates without those that rank below an available one."""
+        best = min((self.rank(one) for one in available if one in candidates), default=Rank.DEGRADED_AND_DEMOTED)
+        return tuple(one for one in candidates if self.rank(one) <= best)
+
     def _leader_stays(self, row: PartitionRow, draft: Draft, candidates: tuple[int, ...]) -> bool:
+        """Whether the present leader is an available candidate, and is not demoted."""
         leader = row.leader
         if leader not in candidates or leader not in draft.replicas:
             return False
-        return self._may_lead.get((leader, draft.directories[draft.replicas.index(leader)]), False)
+        replica = (leader, draft.directories[draft.replicas.index(leader)])
+        return (self._may_lead.get(replica) or self._look_up(replica)) and leader not in self._demoted
+
+    def _look_up(self, replica: tuple[int, Uuid]) -> bool:
+        """Find out whether a replica is available, and whether its broker is demoted, and remember both."""
+        broker_id, directory = replica
+        if broker_id == self._also_demoted or is_demoted(self._state, broker_id):
+            self._demoted.add(broker_id)
+        self._may_lead[replica] = self._is_available(broker_id, directory)
+        return self._may_lead[replica]
 
     def _available_replicas(self, draft: Draft) -> list[int]:
         """The replicas on active brokers and in online directories, in their order."""
@@ -148,7 +208,7 @@ class LeaderElection:
         for replica in zip(draft.replicas, draft.directories):  # noqa: B905  # with a keyword the call is much slower
             may_lead = known.get(replica)
             if may_lead is None:
-                may_lead = known[replica] = self._is_available(*replica)
+                may_lead = self._look_up(replica)
             if may_lead:
                 available.append(replica[0])
         return available

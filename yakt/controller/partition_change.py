@@ -57,7 +57,8 @@ class PartitionChangeBuilder:
 
     The same operation may change brokers: `also_active` is one that becomes active, `not_active` one that no longer is,
     and `new_registration` replaces the registration of a broker. After an unclean shutdown, the broker that is no
-    longer active may lack records. The brokers `fenced_before` count as fenced, whatever the state says.
+    longer active may lack records. The brokers `fenced_before` count as fenced, whatever the state says,
+    and `also_demoted` counts as demoted.
     """
 
     def __init__(
@@ -70,10 +71,11 @@ class PartitionChangeBuilder:
         is_unclean_shutdown: bool = False,
         fenced_before: Container[int] = (),
         completion: Completion = Completion.ADDED_OR_ALL,
+        also_demoted: int | None = None,
     ) -> None:
         self._state = state
         self._completion = completion
-        self._election = LeaderElection(state, also_active, not_active, new_registration, fenced_before)
+        self._election = LeaderElection(state, also_active, not_active, new_registration, fenced_before, also_demoted)
         self._failed = not_active if is_unclean_shutdown else None
         self._has_elr = eligible_leaders.is_enabled(state)
         self._min_isr_of = ("", 0)
@@ -93,6 +95,22 @@ class PartitionChangeBuilder:
         else:
             self._install_leader(draft, leader, is_unclean)
         return _record_of(row, draft, target)
+
+    def hand_to_eligible(self, row: PartitionRow, to: int | None = None) -> PartitionChangeRecord | None:
+        """Let an eligible leader replica take over from a leader that is alone in the ISR; None if none can.
+
+        The new leader is `to`, or else one that ranks above the present leader. The change is the one that fencing the
+        leader would make. It loses no committed record, because the high watermark stands still under min ISR.
+        """
+        if not self._has_elr or row.isr != (row.leader,):
+            return None
+        rank = self._election.rank
+        for member in sorted(row.elr, key=rank):
+            if member == to or (to is None and rank(member) < rank(row.leader)):
+                change = self.build(row, PartitionTarget(isr=(), leader=member), _ONLINE)
+                if change is not None and change.leader == member:
+                    return change
+        return None
 
     def _apply_target(self, row: PartitionRow, target: PartitionTarget) -> Draft:
         """Start a draft with the replicas, directories, ISR and recovery state that the target asks for."""
@@ -158,7 +176,7 @@ def _record_of(row: PartitionRow, draft: Draft, target: PartitionTarget) -> Part
     has_new_isr = draft.isr != row.isr
     has_new_replicas = draft.replicas != row.replicas
     loses_replica = has_new_replicas and not set(row.replicas) <= set(draft.replicas)
-    begins_epoch = draft.leader != row.leader or loses_replica
+    begins_epoch = draft.leader != row.leader or loses_replica or target.begins_epoch
     has_moved = has_new_replicas or draft.directories != row.directories
     change = PartitionChangeRecord(
         row.partition,

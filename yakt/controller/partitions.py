@@ -1,10 +1,13 @@
 """Decides about existing partitions: changes of the ISR (KIP-497), elections (KIP-460) and directories (KIP-858)."""
 
+from collections.abc import Callable
+
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.controller.leader_election import ElectionType, PartitionTarget
-from yakt.controller.partition_change import PartitionChangeBuilder, build, election_type, without
+from yakt.controller.partition_change import PartitionChangeBuilder, election_type, without
 from yakt.controller.replaced_disks import emptied_replicas, is_emptied_by
 from yakt.errors import RefusedError
+from yakt.image.demotion import is_demoted
 from yakt.image.lookups import find_partition
 from yakt.image.state import State
 from yakt.metadata import errors
@@ -31,6 +34,7 @@ def alter(state: State, command: AlterPartitions, context: DecisionContext) -> D
     records: list[Record] = []
     answers: list[Pairs] = []
     seen: set[tuple[bytes, int]] = set()
+    changed: list[tuple[PartitionRow, PartitionChangeRecord]] = []
     builder = PartitionChangeBuilder(state)
     for change in command.changes:
         key = (change.topic_id, change.partition)
@@ -38,10 +42,11 @@ def alter(state: State, command: AlterPartitions, context: DecisionContext) -> D
         if key not in seen:
             seen.add(key)
             error, record, row = _alter_one(state, command.broker, change, context, builder)
-        if record is not None:
+        if row is not None and record is not None:
             records.append(record)
+            changed.append((row, record))
         answers.append({"error": error} if error or row is None else _state_after(row, record))
-    return Decision(records, {"partitions": answers}, may_split=True)
+    return Decision(records, {"partitions": answers}, _reporter(changed, context), may_split=True)
 
 
 def alter_isr(state: State, command: AlterIsr, context: DecisionContext) -> Decision:
@@ -61,7 +66,20 @@ def alter_isr(state: State, command: AlterIsr, context: DecisionContext) -> Deci
     pairs: Pairs = {"partition_epoch": row.partition_epoch + 1}
     if _moves_leader(record, command.broker):
         pairs["leader"] = record.leader
-    return Decision([record], pairs)
+    return Decision([record], pairs, _reporter([(row, record)], context))
+
+
+def _reporter(
+    changed: list[tuple[PartitionRow, PartitionChangeRecord]], context: DecisionContext
+) -> Callable[[int], None]:
+    """A callback that passes the leader's changes on as evidence about its followers, once they are written."""
+
+    def report(_last_offset: int) -> None:
+        for row, record in changed:
+            if record.isr is not None:
+                context.demoter.note_isr_change(row, record.isr, context.now)
+
+    return report
 
 
 def _find_sender(state: State, broker_id: int, epoch: int) -> BrokerRow:
@@ -91,7 +109,7 @@ def _alter_one(
 
 
 def _moves_leader(record: PartitionChangeRecord, broker_id: int) -> bool:
-    """Whether the change completes a reassignment after which the broker that asked for it no longer leads."""
+    """Whether the broker that asked for the change no longer leads: a reassignment has ended, or it is demoted."""
     return record.leader not in (NO_LEADER_CHANGE, broker_id)
 
 
@@ -105,6 +123,8 @@ def _change_isr(
 ) -> PartitionChangeRecord | None:
     """The record for a change that a leader requests; None if nothing changes. Raises RefusedError."""
     _check_isr_change(state, broker_id, row, change)
+    if len(change.isr) == 1 < len(row.isr) and context.demoter.delays_shrink(row, context.now, context.options.check):
+        raise errors.shrink_delayed(broker_id, row.name)
     target = PartitionTarget(isr=tuple([member for member, _ in change.isr]), recovery=change.recovery)
     record = builder.build(row, target, ElectionType.ONLINE)
     if record is not None and record.leader == NO_LEADER:  # only then do the topic's configs matter
@@ -201,17 +221,22 @@ def elect(state: State, command: ElectLeader, context: DecisionContext) -> Decis
     else:
         is_needed = row.leader == NO_LEADER if command.unclean else row.leader != row.replicas[0]
     if not is_needed:
-        raise RefusedError(
-            "ELECTION_NOT_NEEDED",
-            "Leader election not needed for topic partition.",
-            kafka=84,
-            details={"topic": row.topic, "partition": row.partition, "leader": row.leader},
-        )
+        raise _not_needed(row)
     if command.unclean:
         election = ElectionType.UNCLEAN
     else:
         election = ElectionType.PREFERRED if command.to is None else ElectionType.ONLINE
-    record = build(state, row, PartitionTarget(leader=command.to, is_requested=True), election)
+    builder = PartitionChangeBuilder(state)
+    record = builder.hand_to_eligible(row, command.to) if command.to in row.elr else None
+    if record is None:
+        record = builder.build(row, PartitionTarget(leader=command.to, is_requested=True), election)
+    if (
+        record is None
+        and election is ElectionType.PREFERRED
+        and row.leader != NO_LEADER
+        and is_demoted(state, row.replicas[0])
+    ):
+        raise _not_needed(row, f" Its preferred leader, broker {row.replicas[0]}, is demoted.")
     if record is None or record.leader in (NO_LEADER, NO_LEADER_CHANGE) or command.to not in (None, record.leader):
         raise _no_candidate(state, row, command)
     pairs: Pairs = {"leader": record.leader}
@@ -225,7 +250,22 @@ def elect(state: State, command: ElectLeader, context: DecisionContext) -> Decis
             f"A reassignment was still adding broker {record.leader}, so its replica may be empty. In that case the "
             f"other replicas delete all their records of {row.name}."
         )
+    elif record.leader in row.elr and row.leader != NO_LEADER:
+        pairs["warning"] = f"Records with acks=1 that only broker {row.leader} has are lost."
+    elif command.to is not None and is_demoted(state, command.to):
+        pairs["warning"] = (
+            f"Broker {command.to} is demoted, so the next change of {row.name} can move its leader again."
+        )
     return Decision([record], pairs)
+
+
+def _not_needed(row: PartitionRow, why: str = "") -> RefusedError:
+    return RefusedError(
+        "ELECTION_NOT_NEEDED",
+        f"Leader election not needed for topic partition.{why}",
+        kafka=84,
+        details={"topic": row.topic, "partition": row.partition, "leader": row.leader},
+    )
 
 
 def _no_candidate(state: State, row: PartitionRow, command: ElectLeader) -> RefusedError:

@@ -10,6 +10,7 @@ from yakt.image.lookups import config_resource
 from yakt.image.state import State
 from yakt.metadata import commands as c
 from yakt.metadata import errors
+from yakt.metadata.rows import BROKER_CONFIG
 
 
 def check_unchanged(state: MetadataDelta, quorum: QuorumView | None, command: c.Command, if_offset: int) -> None:
@@ -44,6 +45,8 @@ def _removals_known_from(image: MetadataImage, command: c.Command, changed_offse
             return image.quotas.base.removals_from
         case c.SetScramCredential() | c.UpsertScramCredential() | c.DeleteScramCredentials():
             return image.scram_table.removals_from
+        case c.DemoteBroker() | c.PromoteBroker():
+            return image.configs.base.removals_from
         case c.AddAcls() | c.DeleteAcls():
             return image.acl_table.removals_from
         case _:
@@ -83,6 +86,12 @@ def _last_change(state: State, quorum: QuorumView | None, command: c.Command) ->
             | c.HeartbeatBroker(id=broker_id)
         ):
             return f"broker/{broker_id}", state.brokers.changed_offset(broker_id)
+        case c.DemoteBroker(id=broker_id) | c.PromoteBroker(id=broker_id):
+            both = (
+                state.brokers.changed_offset(broker_id),
+                state.configs.changed_offset((BROKER_CONFIG, str(broker_id))),
+            )
+            return f"broker/{broker_id}", max((offset for offset in both if offset is not None), default=None)
         case c.RegisterController(id=controller_id) | c.UnregisterController(id=controller_id):
             return f"controller {controller_id}", state.controllers.changed_offset(controller_id)
         case c.SetFeatures(changes=changes):

@@ -10,8 +10,11 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from yakt.controller.crashes import CrashDetector
+from yakt.image.demotion import degraded_brokers, demotion_of
 from yakt.line.declarations import COMMANDS
 from yakt.metadata.answers import Pairs
+from yakt.metadata.demotion import Demotion
 from yakt.node.interface import MetadataService, Traffic
 
 ROLES = ("unattached", "prospective", "candidate", "leader", "follower", "resigned")
@@ -65,6 +68,11 @@ class Measurements(Protocol):
         ...
 
     @property
+    def crashes(self) -> CrashDetector | None:
+        """The crash detection, if it is enabled and this node is the active controller."""
+        ...
+
+    @property
     def last_fetch_seconds(self) -> float | None:
         """The time since Kafka's leader answered a fetch of `yakt follow`; None at any other node."""
         ...
@@ -110,6 +118,8 @@ class MetricsPage(Collector):
         yield from self._certificate()
         yield from self._following()
         yield from self._metadata()
+        yield from self._degraded_brokers()
+        yield from self._crash_detection()
         yield from self._listener()
 
     def _quorum(self) -> Iterator[Metric]:
@@ -280,6 +290,34 @@ class MetricsPage(Collector):
         text = "Number of partitions that are not led by their preferred replica."
         yield _gauge("yakt_partitions_not_preferred", text, counts.not_preferred)
         yield _gauge("yakt_partitions_reassigning", "Partitions that are being reassigned.", counts.reassigning)
+
+    def _degraded_brokers(self) -> Iterator[Metric]:
+        image = self._service.image
+        text = "1 for each sign that a broker sends heartbeats but does not serve: stalled, unreachable or dropped."
+        shown = GaugeMetricFamily("yakt_broker_signs", text, labels=["broker", "sign"])
+        for signs in degraded_brokers(image):
+            for sign in signs.names:
+                shown.add_metric([str(signs.id), sign.value], 1)
+        yield shown
+        demotions = Counter(demotion_of(image, broker_id) for broker_id in image.broker_ids())
+        demoted = GaugeMetricFamily("yakt_brokers_demoted", "Number of demoted brokers.", labels=["how"])
+        demoted.add_metric(["manual"], demotions[Demotion.MANUAL])
+        demoted.add_metric(["automatic"], demotions[Demotion.AUTOMATIC])
+        yield demoted
+
+    def _crash_detection(self) -> Iterator[Metric]:
+        crashes = self._measurements.crashes
+        if crashes is None:
+            return
+        unfenced = crashes.unfenced_brokers()
+        covered = sum(bool(crashes.watched_ports(one)) for one in unfenced) if len(unfenced) > 1 else 0
+        text = "Unfenced brokers, by whether crash detection works for them. Reported by the active controller."
+        brokers = GaugeMetricFamily("yakt_crash_detection_brokers", text, labels=["state"])
+        brokers.add_metric(["covered"], covered)
+        brokers.add_metric(["uncovered"], len(unfenced) - covered)
+        yield brokers
+        text = "Number of broker crashes that this node has detected since it became the active controller."
+        yield CounterMetricFamily("yakt_broker_crashes", text, value=crashes.crash_count)
 
     def _listener(self) -> Iterator[Metric]:
         connections = GaugeMetricFamily("yakt_connections", "Open connections.", labels=["listener"])

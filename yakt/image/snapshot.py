@@ -78,6 +78,8 @@ def _state_tags(state: MetadataImage | PinnedImage) -> Iterator[StateTag]:
         yield StateTag(clock_ms=state.clock_ms)
     for handovers in state.handovers.rows():
         yield StateTag(handovers=(handovers,))
+    for signs in state.signs.rows():
+        yield StateTag(signs=(signs,))
     registered = (ProducerState(row.id, row.broker, row.broker_epoch) for row in state.producers.rows())
     for some_producers in _grouped(registered, lambda _: 32):
         yield StateTag(producers=some_producers)

@@ -16,6 +16,7 @@ from yakt.metadata.records import Record, ZkMigrationStateRecord
 from yakt.metadata.rows import (
     AclRow,
     BrokerRow,
+    BrokerSigns,
     ClosedBroker,
     ConfigKey,
     ConfigsRow,
@@ -69,6 +70,8 @@ class State(ABC):
     """One row with key 0 in a cluster that came from ZooKeeper. Only Kafka's controllers need it, if it moves back."""
     handovers: Rows[int, Handovers]
     """One row with key 0, or none if brokers have reached every leader."""
+    signs: Rows[int, BrokerSigns]
+    """By broker. `yakt.image.demotion.signs_of` leaves out the rows that are out of date."""
     end_offset: int
     kraft_version: int
     """The level of kraft.version. It is written in control records (KIP-853), so it has no row in `features`."""

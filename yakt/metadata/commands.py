@@ -106,6 +106,18 @@ class FenceBroker(msgspec.Struct, frozen=True, gc=False):
     id: int
 
 
+class DemoteBroker(msgspec.Struct, frozen=True, gc=False):
+    """BROKER DEMOTE."""
+
+    id: int
+
+
+class PromoteBroker(msgspec.Struct, frozen=True, gc=False):
+    """BROKER PROMOTE."""
+
+    id: int
+
+
 class CreateTopic(msgspec.Struct, frozen=True, gc=False):
     """TOPIC CREATE. Counts that are None or -1 have their configured defaults; a topic may have 0 partitions.
 
@@ -446,6 +458,8 @@ Command: TypeAlias = (
     | ChangeBroker
     | UnregisterBroker
     | FenceBroker
+    | DemoteBroker
+    | PromoteBroker
     | AllocateProducerIds
     | RegisterProducer
     | DeleteProducer

@@ -149,6 +149,8 @@ PERMISSIONS: Mapping[type, Permission] = {
     c.ChangeBroker: _ALTER,
     c.UnregisterBroker: _ALTER,
     c.FenceBroker: _ALTER,
+    c.DemoteBroker: _ALTER,
+    c.PromoteBroker: _ALTER,
     c.DeleteProducer: _ALTER,
     c.AddVoter: _ALTER,
     c.RemoveVoter: _ALTER,

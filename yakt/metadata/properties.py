@@ -81,6 +81,8 @@ PROPERTIES: Mapping[type, Properties] = {
     c.ChangeBroker: _WRITE,
     c.UnregisterBroker: _WRITE,
     c.FenceBroker: _WRITE,
+    c.DemoteBroker: _WRITE,
+    c.PromoteBroker: _WRITE,
     c.AllocateProducerIds: _WRITE,
     c.RegisterProducer: _WRITE,
     c.DeleteProducer: _WRITE,

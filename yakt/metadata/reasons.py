@@ -41,6 +41,10 @@ class ReasonCode(StrEnum):
     # Leaders that brokers do not reach
     BROKERS_SILENT = auto()
     VOTER_UNREACHED = auto()
+    # Brokers that send heartbeats, but do not serve
+    BROKER_STALLED = auto()
+    BROKER_UNREACHABLE = auto()
+    BROKER_DROPPED = auto()
     # Disks
     DISK_HANGS = auto()
     DISK_FULL = auto()

@@ -4,6 +4,7 @@ import re
 from collections.abc import Mapping
 
 from yakt.metadata.broker_keys import HARMLESS_KEYS
+from yakt.metadata.demotion import DEMOTED
 from yakt.metadata.rows import BROKER_CONFIG
 
 REDACTED = "[redacted]"
@@ -18,7 +19,7 @@ def is_secret(resource_type: int, key: str) -> bool:
 
     As in Kafka's `KafkaConfig.maybeSensitive`, an unknown key is secret: a plug-in may keep its password there.
     """
-    if resource_type != BROKER_CONFIG or key in HARMLESS_KEYS:
+    if resource_type != BROKER_CONFIG or key in HARMLESS_KEYS or key == DEMOTED:
         return False
     prefix = _FOR_LISTENER.match(key)
     return prefix is None or key[prefix.end() :] not in HARMLESS_KEYS

@@ -11,6 +11,7 @@ import msgspec
 
 from yakt.ids import Uuid
 from yakt.metadata.answers import Pairs
+from yakt.metadata.demotion import Sign
 from yakt.metadata.directories import LOST, MIGRATING, UNASSIGNED
 from yakt.metadata.records import (
     AccessControlEntryRecord,
@@ -99,6 +100,23 @@ class Handovers(msgspec.Struct, frozen=True, gc=False):
     silent: tuple[int, ...] = ()
     unreachable: tuple[int, ...] = ()
     reached: tuple[int, ...] = ()
+
+
+class BrokerSigns(msgspec.Struct, frozen=True, gc=False):
+    """The signs that one registration of a broker is degraded; see `yakt.controller.signs`."""
+
+    id: int
+    epoch: int
+    is_stalled: bool = False
+    unreachable_ports: tuple[int, ...] = ()
+    dropped_by: tuple[int, ...] = ()
+    """Two of the leaders that have dropped the broker from an ISR."""
+
+    @property
+    def names(self) -> list[Sign]:
+        """The signs that the broker shows; empty in the row that ends them."""
+        evidence = (self.is_stalled, self.unreachable_ports, self.dropped_by)
+        return [sign for sign, found in zip(Sign, evidence, strict=True) if found]
 
 
 class ClosedBroker(msgspec.Struct, gc=False):

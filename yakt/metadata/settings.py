@@ -31,6 +31,10 @@ class ControllerSettings:
     """Kafka's unclean.leader.election.interval.ms."""
     preferred_election_interval_s: float = 300.0
     """Kafka's leader.imbalance.check.interval.seconds. Infinity stands for auto.leader.rebalance.enable=false."""
+    demote_brokers_on: frozenset[str] = frozenset()
+    """The signs after which a broker is demoted automatically."""
+    demotion_ms: int = 600_000
+    """How long an automatic demotion lasts after the last sign."""
     requires_login: bool = False
     super_users: frozenset[str] = frozenset()
     """With `requires_login`, brokers that are not super users need an ACL. Only warnings depend on these two."""

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import attrs
 
+from yakt.controller.crashes import CrashDetector
 from yakt.node.flusher import Flusher
 from yakt.node.histogram import Histogram
 from yakt.node.log_view import LogView
@@ -39,6 +40,11 @@ class NodeFigures:
     def certificate_expires_at(self) -> float | None:
         """When the certificate of this node expires, in seconds since 1970; None without TLS."""
         return self._certificate_expires_at()
+
+    @property
+    def crashes(self) -> CrashDetector | None:
+        """The crash detection, if it is enabled and this node is the active controller."""
+        return self._view.crashes
 
     @property
     def last_fetch_seconds(self) -> float | None:

@@ -14,6 +14,7 @@ from yakt.metadata.limits import WHAT_IF_MS
 from yakt.metadata.request import DEFAULT_OPTIONS, Options
 from yakt.node.log_view import LogView
 from yakt.queries import what_if
+from yakt.queries.degraded import forecast_warning
 from yakt.queries.quorum_outlook import Outlook, Reports, survey
 from yakt.queries.what_if import Circumstances, Forecast, Question
 
@@ -61,7 +62,10 @@ class Forecasts:
             reports = await self._voter_reports()
             quorum = survey(view.present.image, view.voter_ids(), reports, is_present=True)
         known = Circumstances(offset, quorum, view.present.image.skipped or skipped, doubts, view.knows_min_isr())
-        return what_if.answer(forecast, question, known, viewer)
+        answer = what_if.answer(forecast, question, known, viewer)
+        if is_present:
+            answer.pairs.update(forecast_warning(view.present.image))
+        return answer
 
     async def _is_confirmed(self) -> bool:
         """Whether a leader confirms this node's state. Even with `read=local`, only a current state is called safe."""
@@ -77,7 +81,7 @@ class Forecasts:
         async with self._view.history.state_at(offset) as image:
             quorum, skipped = survey(image, self._view.voter_ids(), None, is_present=False), image.skipped
             completions = what_if.completions_of(image, quorum.voters)
-            key = question, image.hash, leader, completions
+            key = question, image.hash, tuple(image.signs.rows()), leader, completions
             if key in self._kept:
                 return self._kept[key], quorum, skipped
             forecast = Forecast(image, question)

@@ -7,6 +7,7 @@ import trio
 
 from yakt import budget
 from yakt.controller.active import ActiveController
+from yakt.controller.crashes import CrashDetector
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.image.access import Viewer
@@ -115,6 +116,11 @@ class LocalNode(ReplicaView):
     @property
     def active(self) -> ActiveController | None:
         return self.driver.loader.active
+
+    @property
+    def crashes(self) -> CrashDetector | None:
+        """The crash detection, if it is enabled and this node is the active controller."""
+        return None if self.active is None else self.active.crashes
 
     def submit_writes(self, group: WriteGroup) -> None:
         self.driver.submit_writes(group)

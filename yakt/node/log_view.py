@@ -15,6 +15,7 @@ import trio
 
 from yakt import budget
 from yakt.controller.active import ActiveController
+from yakt.controller.crashes import CrashDetector
 from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId
 from yakt.image.access import Viewer
@@ -140,6 +141,11 @@ class LogView(ABC):
     def failed_decisions(self) -> int:
         """How many decisions of this node have failed because of a bug in YAKt."""
         return 0
+
+    @property
+    def crashes(self) -> CrashDetector | None:
+        """The crash detection, if it is enabled and this node is the active controller."""
+        return None
 
     def backlogs(self) -> list[budget.Backlog]:
         """The work that is queued at this node, for each kind of work."""

@@ -7,12 +7,14 @@ from typing import Any
 
 from yakt.image import describe
 from yakt.image.access import UNRESTRICTED, Viewer
+from yakt.image.demotion import demotion_of, is_demoted, signs_of
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import config_resource, find_topic
 from yakt.image.min_isr import Minimums
 from yakt.metadata import errors
 from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.metadata.demotion import Demotion
 from yakt.metadata.features import KRAFT_VERSION, SUPPORTED
 from yakt.metadata.queries import Query
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, TopicRow
@@ -150,11 +152,16 @@ def _brokers(image: MetadataImage, query: q.ListBrokers) -> Answer:
 
 
 def _describe_broker(image: MetadataImage, counts: bool, row: BrokerRow) -> Pairs:
+    pairs = describe.broker(row)
+    if is_demoted(image, row.id):
+        pairs["demoted"] = "auto" if demotion_of(image, row.id) is Demotion.AUTOMATIC else True
+    if (signs := signs_of(image, row.id)) is not None:
+        pairs["signs"] = [sign.value for sign in signs.names]
     if not counts:
-        return describe.broker(row)
+        return pairs
     table = image.partition_table
     return {
-        **describe.broker(row),
+        **pairs,
         "leads": table.counts.led[row.id],
         "replicas": table.count_of(row.id),
         "out_of_sync": table.counts.out_of_sync[row.id],

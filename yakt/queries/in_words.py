@@ -7,6 +7,7 @@ from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.describe import config_value, quota_value
 from yakt.image.tables import Change
 from yakt.metadata import acls
+from yakt.metadata.demotion import DEMOTED, Demotion, parse_demotion
 from yakt.metadata.records import (
     NO_LEADER,
     AccessControlEntryRecord,
@@ -31,6 +32,8 @@ def in_words(change: Change) -> str:
             return f"topic {key} was {'deleted' if row is None else 'created' if old is None else 'changed'}"
         case "partition":
             return _partition(change)
+        case "config" if change.part == DEMOTED and (said := _demotion(change)):
+            return said
         case "config":
             value = config_value(change)
             entity = "all brokers" if key == (BROKER_CONFIG, "") else entity_name(key)
@@ -46,6 +49,21 @@ def in_words(change: Change) -> str:
                 return f"the registration of producer {key} was deleted"
             return f"producer {key} was registered for broker {row.broker}"
     return _record((old if row is None else row).record, is_removed=row is None, is_new=old is None)
+
+
+def _demotion(change: Change) -> str | None:
+    """The start or the end of a broker's demotion; None for any other change of its config."""
+    resource_type, name = change.key
+    if resource_type != BROKER_CONFIG or not name:
+        return None
+    before, after = (
+        {parse_demotion(one.value) for one in row or () if one.key == DEMOTED} for row in (change.old, change.row)
+    )
+    if Demotion.MANUAL in after:
+        return f"broker {name} was demoted"
+    if Demotion.AUTOMATIC in after:
+        return f"broker {name} was demoted automatically"
+    return f"broker {name} was promoted" if not after and before & {Demotion.MANUAL, Demotion.AUTOMATIC} else None
 
 
 def _record(record: Any, *, is_removed: bool, is_new: bool) -> str:

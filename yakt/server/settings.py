@@ -83,6 +83,8 @@ def controller_settings(config: Config) -> ControllerSettings:
         tiered_storage=config.controller.tiered_storage,
         broker_properties=parse_properties(config.controller.broker_properties),
         topic_deletion=config.controller.topic_deletion,
+        demote_brokers_on=frozenset(config.controller.demote_brokers_on),
+        demotion_ms=config.controller.demotion_ms,
         requires_login=config.access.required,
         super_users=config.super_users,
         preferred_election_interval_s=(

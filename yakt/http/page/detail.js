@@ -8,7 +8,7 @@ import { groupsOf } from "./groups.js";
 import { link, pagerOf, partitionTable, sign, tile, topicCondition } from "./parts.js";
 import { unitNote } from "./units.js";
 import { pastView } from "./views.js";
-import { brokerStatus, condition, many, number } from "./words.js";
+import { brokerState, brokerStatus, condition, many, number } from "./words.js";
 
 /** What can be asked about each kind of thing. The first question is asked when the dialog opens. */
 export const QUESTIONS = {
@@ -82,8 +82,8 @@ function topicFacts(state) {
 function brokerFacts({ opened }) {
   const row = opened.row?.rows?.[0];
   if (!row) return [];
-  const [level, word] = brokerStatus(row);
-  return [facts([["State", sign(level, word)], ["Address", `${row.host}:${row.port} (${row.protocol})`], ["Rack", row.rack ? link("rack", row.rack) : "none"], ["Leader of", row.leads === undefined ? "–" : many(row.leads, "partition")], ["Replicas", row.replicas === undefined ? "–" : `${many(row.replicas, "replica")}, ${number(row.out_of_sync)} out of sync`], ["Broker epoch", number(row.epoch)], ["Incarnation id", h("span", { class: "mono" }, row.uuid)]])];
+  const [level] = brokerStatus(row);
+  return [facts([["State", sign(level, brokerState(row))], ["Address", `${row.host}:${row.port} (${row.protocol})`], ["Rack", row.rack ? link("rack", row.rack) : "none"], ["Leader of", row.leads === undefined ? "–" : many(row.leads, "partition")], ["Replicas", row.replicas === undefined ? "–" : `${many(row.replicas, "replica")}, ${number(row.out_of_sync)} out of sync`], ["Broker epoch", number(row.epoch)], ["Incarnation id", h("span", { class: "mono" }, row.uuid)]])];
 }
 
 function partitionFacts(state) {

@@ -5,7 +5,7 @@ import { h, icon } from "./dom.js";
 import { TILES } from "./lists.js";
 import { link, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
 import { leftoverAdvice, throttleSentence } from "./throttles.js";
-import { brokerStatus, duration, fault, isSilent, many, moment, number, partitionCount, present, replacement, sentence, silence, verdict } from "./words.js";
+import { brokerState, brokerStatus, duration, fault, isSilent, many, moment, number, partitionCount, present, reasonsOf, replacement, sentence, silence, verdict } from "./words.js";
 
 const BROKERS_MAX = 6; // described under Problems; the others are only named
 const HEADLINE_NAMES_MAX = 4;
@@ -82,11 +82,13 @@ export function problemsView(state) {
   const list = [];
   const say = (key, level, first, second, third) => list.push(h("li", { key }, icon(level, level), h("div", {}, h("p", {}, first), second && h("p", {}, second), third)));
   const why = h("a", { href: "#write" }, "Explain");
+  const { signs, reasons } = reasonsOf(state);
   if (isNow && state.isLost) say("lost", "bad", `${status.read_only ? "YAKt" : `Node ${status.node}`} is not responding`, "This page shows the last known state.");
   else if (status.read_only) for (const reason of isNow ? (state.health?.reasons ?? []) : []) say(reason, "warn", sentence(reason));
   else if (isNow && status.leader === null) say("leader", "bad", ["There is no active controller. ", why], "This page shows this node's copy of the metadata, which may be out of date.");
   else if (isNow && state.health && !state.health.ready) say("health", "bad", ["Metadata writes cannot be committed. ", why], state.health.reasons.join("; "));
-  else if (isNow && state.health?.reasons.length && !silence(state)) say("health", "warn", ["The quorum needs attention. ", why], state.health.reasons.join("; "));
+  else if (isNow && reasons.length && !silence(state)) say("health", "warn", ["The quorum needs attention. ", why], reasons.join("; "));
+  if (isNow && !state.isLost && state.health?.ready) for (const reason of signs) say(reason, "warn", sentence(reason));
   if (isNow && !state.isLost && quorum && quorum.pairs.leader !== null)
     for (const row of quorum.rows)
       if (isSilent(row))
@@ -212,8 +214,8 @@ export function brokersView(state, turn) {
       h("caption", { class: "visually-hidden" }, "Brokers by id"),
       h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Broker"), h("th", { scope: "col" }, "State"), h("th", { scope: "col", class: "n" }, "Leaders"), h("th", { scope: "col", class: "n" }, "Replicas"), h("th", { scope: "col", class: "n less" }, "Out of sync"), h("th", { scope: "col", class: "less" }, "Rack"), h("th", { scope: "col", class: "less" }, "Address"))),
       h("tbody", {}, brokers.rows.map((row) => {
-        const [level, word] = brokerStatus(row);
-        return h("tr", { key: row.id }, h("th", { scope: "row" }, link("broker", row.id, `Broker ${row.id}`)), h("td", {}, sign(level, row.cordoned ? `${word}, cordoned` : word)), h("td", { class: "n" }, number(row.leads)), h("td", { class: "n" }, number(row.replicas)), h("td", { class: "n less" }, outOfSync(row)), h("td", { class: "less name" }, row.rack ?? "–"), h("td", { class: "less mono name" }, row.host ? `${row.host}:${row.port}` : "–"));
+        const [level] = brokerStatus(row);
+        return h("tr", { key: row.id }, h("th", { scope: "row" }, link("broker", row.id, `Broker ${row.id}`)), h("td", {}, sign(level, brokerState(row))), h("td", { class: "n" }, number(row.leads)), h("td", { class: "n" }, number(row.replicas)), h("td", { class: "n less" }, outOfSync(row)), h("td", { class: "less name" }, row.rack ?? "–"), h("td", { class: "less mono name" }, row.host ? `${row.host}:${row.port}` : "–"));
       })))),
     pager(brokers, "brokers", brokers.search || brokers.fenced ? null : summary.brokers, turn),
   ];

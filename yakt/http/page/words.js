@@ -42,7 +42,8 @@ export function verdict(state) {
   const leads = activeController(status);
   const found = verdictOf(state, leads, "is");
   const silent = silence(state);
-  const reasons = state.health?.reasons ?? [];
+  const { signs, reasons } = reasonsOf(state);
+  if (!silent && signs.length && found.level === "ok") return { level: "warn", title: "A broker is degraded", more: `${signs.map(sentence).join(" ")} ${leads}` };
   if (!silent && reasons.length && found.level === "ok")
     return { level: "warn", title: "The quorum needs attention", more: `${reasons.map(sentence).join(" ")} ${leads}` };
   if (!silent) return found;
@@ -142,7 +143,19 @@ export function condition(row) {
 }
 
 const STATUSES = { ALIVE: ["ok", "alive"], FENCED: ["warn", "fenced"], SHUTTING_DOWN: ["move", "shutting down"], CLOSED: ["off", "unregistered"] };
-export const brokerStatus = (row) => (isLagging(row) ? ["warn", "lagging"] : (STATUSES[row.status] ?? ["off", String(row.status).toLowerCase()]));
+export const brokerStatus = (row) => (row.signs ? ["warn", `degraded (${row.signs.join(", ")})`] : isLagging(row) ? ["warn", "lagging"] : (STATUSES[row.status] ?? ["off", String(row.status).toLowerCase()]));
 
 /** What is wrong with a broker that explains problems, after "is". */
 export const fault = (row) => ({ CLOSED: "not registered", UNKNOWN: "out of sync" })[row.status] ?? brokerStatus(row)[1];
+
+/** The state of a broker, with its cordon and its demotion. */
+export const brokerState = (row) => [brokerStatus(row)[1], row.cordoned && "cordoned", row.demoted && (row.demoted === "auto" ? "demoted automatically" : "demoted")].filter(Boolean).join(", ");
+
+const SIGN_CODES = ["broker_stalled", "broker_unreachable", "broker_dropped"];
+
+/** The reasons of HEALTH: those about degraded brokers, and all others. */
+export function reasonsOf({ health }) {
+  const reasons = health?.reasons ?? [];
+  const signs = reasons.filter((_, place) => SIGN_CODES.includes(health.codes?.[place]));
+  return { signs, reasons: reasons.filter((reason) => !signs.includes(reason)) };
+}

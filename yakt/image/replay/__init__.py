@@ -17,7 +17,7 @@ from yakt.metadata.tags import StateTag, state_tag_of
 
 
 def no_op(state: State, record: r.NoOpRecord, offset: int) -> None:
-    """Kafka has no record for handovers and for producers that are registered by hand: they are in a tagged field."""
+    """Handovers, signs, and producers that are registered by hand are in a tagged field: Kafka has no such records."""
     tag = state_tag_of(record) if record.tags else None
     if tag is not None:
         own_rows(state, tag, offset)
@@ -28,6 +28,9 @@ def own_rows(state: State, tag: StateTag, offset: int) -> None:
     producers.registrations(state, tag.producers, offset)
     for row in tag.handovers:
         state.handovers.put(0, row if row.silent or row.unreachable else None, offset)
+    for signs in tag.signs:
+        if signs.names or state.signs.get(signs.id) is not None:
+            state.signs.put(signs.id, signs if signs.names else None, offset)
 
 
 def zk_migration(state: State, record: r.ZkMigrationStateRecord, offset: int) -> None:

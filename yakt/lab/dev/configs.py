@@ -151,6 +151,17 @@ def format_config(config: Config) -> str:
     return "\n".join(_format_table(name, table, has_tls=config.tls is not None) for name, table in tables.items())
 
 
+_NEWER_CONTROLLER_KEYS = (
+    "broker_properties",
+    "demote_brokers_on",
+    "demotion_ms",
+    "detect_broker_crashes",
+    "leader_rebalance_interval_ms",
+    "topic_deletion",
+)
+"""Keys that nodes of earlier releases do not know, and that are left out while they have their defaults."""
+
+
 def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
     items: dict[str, object] = attrs.asdict(table, recurse=False)
     if items.pop("has_sasl", False):
@@ -158,14 +169,9 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
     for key in ("listener_name", "names", "first_user", "first_password_file", "allow_without_acl", "retention_bytes"):
         if not items.get(key, True):
             del items[key]
-    if items.get("broker_properties") == ():
-        del items["broker_properties"]
-    if items.get("detect_broker_crashes") is False:
-        del items["detect_broker_crashes"]
-    if items.get("topic_deletion"):  # nodes of earlier releases know none of these keys
-        del items["topic_deletion"]
-    if items.get("leader_rebalance_interval_ms") == ControllerConfig().leader_rebalance_interval_ms:
-        del items["leader_rebalance_interval_ms"]
+    for key in _NEWER_CONTROLLER_KEYS:
+        if key in items and items[key] == getattr(ControllerConfig(), key):
+            del items[key]
     if not has_tls:  # omit the key without TLS, so that earlier releases can read the file
         items.pop("tls", None)
     return "".join([f"[{name}]\n", *(f"{key} = {_format_value(value)}\n" for key, value in items.items())])

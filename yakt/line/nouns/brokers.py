@@ -4,7 +4,15 @@ from yakt.line.arguments import Boolean, Host, Integer, Text, UuidText
 from yakt.line.common_options import FULL
 from yakt.line.nouns.common_arguments import BROKER_ID
 from yakt.line.registry import CommandSpec, Example, Option
-from yakt.metadata.commands import ChangeBroker, FenceBroker, HeartbeatBroker, RegisterBroker, UnregisterBroker
+from yakt.metadata.commands import (
+    ChangeBroker,
+    DemoteBroker,
+    FenceBroker,
+    HeartbeatBroker,
+    PromoteBroker,
+    RegisterBroker,
+    UnregisterBroker,
+)
 from yakt.metadata.queries import ListBrokers, ShowBroker
 
 _COUNTS = Option(
@@ -15,10 +23,11 @@ _COUNTS = Option(
         "present, counts the out-of-sync replicas that a reassignment is adding"
     ),
 )
-_CORDONS = (
+_ROW_NOTES = (
     "If a broker has cordoned log directories (cordoned.log.dirs), cordoned_dirs= in its row counts them.",
     "Such a row also has cordoned=, which is true if all its directories are cordoned, so that the broker "
     "gets no new replicas.",
+    "A demoted broker has demoted=true, or demoted=auto. A degraded one has signs=, which EXPLAIN explains.",
 )
 
 BROKERS = (
@@ -135,6 +144,30 @@ BROKERS = (
         reply=("offset",),
     ),
     CommandSpec(
+        name="BROKER DEMOTE",
+        kind="write",
+        text="Move a broker's leaderships to other replicas, and rank it last in all elections until it is promoted.",
+        command=DemoteBroker,
+        arguments=(BROKER_ID,),
+        reply=("offset", "moved", "staying"),
+        notes=(
+            "The broker stays in the ISRs, and the order of replicas does not change. staying= counts the partitions "
+            "that it still leads, because no other replica can.",
+            "No record with acks=all is lost. Records with acks=1 that only this broker has are lost.",
+            "The demotion is stored as the broker's config yakt.demoted, so it outlasts restarts.",
+            "check=true is a dry run: it gives the same counts, and shows the first 100 records.",
+        ),
+    ),
+    CommandSpec(
+        name="BROKER PROMOTE",
+        kind="write",
+        text="End the demotion of a broker.",
+        command=PromoteBroker,
+        arguments=(BROKER_ID,),
+        reply=("offset",),
+        notes=("Its leaderships return at the next preferred leader election, or at once with PARTITION ELECT.",),
+    ),
+    CommandSpec(
         name="BROKER LIST",
         kind="read",
         text="List the registered brokers.",
@@ -154,7 +187,7 @@ BROKERS = (
         paged=True,
         rows=("broker",),
         reply=("count", "offset"),
-        notes=_CORDONS,
+        notes=_ROW_NOTES,
     ),
     CommandSpec(
         name="BROKER SHOW",
@@ -165,6 +198,6 @@ BROKERS = (
         options=(_COUNTS, FULL),
         rows=("broker",),
         reply=("offset",),
-        notes=_CORDONS,
+        notes=_ROW_NOTES,
     ),
 )

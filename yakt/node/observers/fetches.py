@@ -118,8 +118,10 @@ class Observers:
         """See `Observer.admit`."""
         driver = self._driver
         now = driver.environment.now()
-        if driver.loader.active is not None:
-            driver.loader.active.note_observer(now)
+        if (active := driver.loader.active) is not None:
+            active.note_observer(now)
+            if request.replica is not None:
+                active.note_fetch(request.replica.id, now)
         return driver.core.admit_observer(now, request)
 
     def _park(self, seconds: float) -> budget.Ticket:
@@ -190,6 +192,8 @@ class Observers:
         """See `Observer.fetch_snapshot`."""
         if request.replica is not None:
             self.slots.use(observer)
+            if (active := self._driver.loader.active) is not None:
+                active.note_fetch(request.replica.id, self._driver.environment.now())
         with trio.move_on_at(NEVER if request.replica is None else sent_at + BEHIND_WAIT_S):
             await budget.wait(budget.CATCHING_UP)
             return self.behind.get(request, self._driver.core, self.slots.size_for(observer, request.max_bytes))

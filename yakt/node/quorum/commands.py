@@ -18,6 +18,7 @@ from yakt.node.admin import HEALTH_S
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum import health
 from yakt.node.quorum.health import QuorumHealth
+from yakt.queries.degraded import degraded_reasons
 from yakt.raft import events
 from yakt.raft.trust.rules import SIDELINED
 
@@ -56,6 +57,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     reasons += unusable_configs(node.driver.loader.image)
     reasons += differing_configs(node.driver.loader.image, node.node_id)
     reasons += unreached_voters(node.driver.loader.image, node.driver.core.voter_ids)
+    reasons += degraded_reasons(node.driver.loader.image)
     reasons += node.strain()
     reasons += _strain_of_leader(node, rows or ())
     tolerates = None if found is None else found.tolerates

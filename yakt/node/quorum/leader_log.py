@@ -8,6 +8,7 @@ from yakt.logger import logger
 from yakt.metadata.reasons import Reason
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.driver import Driver
+from yakt.queries.degraded import degraded_reasons
 
 CHECK_S = 1.0
 NO_LEADER_S = 3.0
@@ -37,6 +38,8 @@ class LeaderLog:
     def check(self, now: float) -> None:
         """Log what has changed."""
         troubles, gave_way_in = self._explainer.troubles(), self._explainer.statistics().verdicts.gave_way_in
+        if self._driver.loader.active is not None:
+            troubles += degraded_reasons(self._driver.loader.image)
         for trouble in troubles:
             if trouble not in self._troubles:
                 _warn(trouble)

@@ -1,16 +1,18 @@
 """EXPLAIN of a broker: whether it is alive, since when and why, why it cannot join, and which partitions need it."""
 
-import heapq
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from yakt.controller.replaced_disks import emptied_replicas
+from yakt.image.demotion import signs_of
 from yakt.image.image import MetadataImage
 from yakt.metadata import errors
 from yakt.metadata.printable import printable
 from yakt.metadata.records import NO_LEADER
-from yakt.metadata.rows import BrokerRow, PartitionRow
+from yakt.metadata.rows import BrokerRow
+from yakt.queries.explain import degraded
 from yakt.queries.explain.advice import Advice, Finding, Lookup, duration
 from yakt.queries.explain.context import ExplainContext, RefusedBroker
+from yakt.queries.explain.names import first_names, partition_names
 from yakt.queries.explain.reassigning import balancing, draining
 from yakt.queries.explain.replicas import (
     DIRECTORY_OFFLINE,
@@ -24,8 +26,6 @@ from yakt.queries.in_words import numbers
 
 BROKERS_MAX = 50
 """The maximum number of other brokers that are named."""
-NAMES_MAX = 5
-"""The maximum number of partitions that are named. The others are only counted."""
 _REMEDIES = {
     "UNSUPPORTED_VERSION": "Run a release of Kafka on it that supports the cluster's feature levels.",
     "DUPLICATE_BROKER": (
@@ -94,13 +94,15 @@ def _registered(
         yield Finding(f"{name} is in controlled shutdown: it may stop once it leads no partition.")
         since = f"The shutdown started {changed}."
     else:
-        yield Finding(f"{name} is alive: it can lead partitions and be in sync.")
+        condition = ": it can lead partitions and be in sync" if signs_of(state, row.id) is None else ", but degraded"
+        yield Finding(f"{name} is alive{condition}.")
         since = f"It last changed {changed}."
     if context.has_log:
         yield Finding(since)
     yield from refusal
     if row.fenced and not refusal:
         yield from unfencing(state, context, row)
+    yield from degraded.of_broker(state, context, row)
     if row.is_cordoned:
         yield Finding("It gets no new replicas: all its log directories are cordoned (cordoned.log.dirs).")
     if context.takes_writes and context.at is None:  # Sessions are not in the log.
@@ -196,12 +198,12 @@ def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> 
         f"{in_sync} {'is' if in_sync == 1 else 'are'} in sync."
     )
     if waiting:
-        yield Finding(f"Offline until this broker leads them: {_names(context, waiting)}.")
+        yield Finding(f"Offline until this broker leads them: {partition_names(context, waiting)}.")
     if behind:
-        yield Finding(f"Its replicas of these partitions are out of sync: {_names(context, behind)}.")
+        yield Finding(f"Its replicas of these partitions are out of sync: {partition_names(context, behind)}.")
     affected = {row.key: row for row in (*waiting, *behind) if broker_id in row.replicas}.values()
     if failed := [row for row in affected if DIRECTORY_OFFLINE in troubles(state, row, broker_id)]:
-        yield Finding(f"The log directories of these replicas are offline: {_names(context, failed)}.")
+        yield Finding(f"The log directories of these replicas are offline: {partition_names(context, failed)}.")
         if any(row.leader == NO_LEADER for row in failed):
             yield Finding(
                 "The disk may have the only copy of some records, so repair it if you can, and restart the broker. "
@@ -212,20 +214,7 @@ def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> 
     if stuck:
         yield Finding(
             "Its replicas of these offline partitions have a new directory id, and may be empty: "
-            f"{_names(context, stuck)}."
+            f"{partition_names(context, stuck)}."
         )
-    if worst := _first_names(context, waiting) or _first_names(context, stuck) or _first_names(context, behind):
+    if worst := first_names(context, waiting) or first_names(context, stuck) or first_names(context, behind):
         yield Lookup(f"EXPLAIN {worst[0]}")
-
-
-def _first_names(context: ExplainContext, rows: Sequence[PartitionRow]) -> list[str]:
-    seen = ((row.topic, row.partition) for row in rows if context.viewer.sees_topic(row.topic))
-    return [f"{topic}:{number}" for topic, number in heapq.nsmallest(NAMES_MAX, seen)]
-
-
-def _names(context: ExplainContext, rows: Sequence[PartitionRow]) -> str:
-    names = _first_names(context, rows)
-    left = len(rows) - len(names)
-    if not names:
-        return f"{left} partition{'s'[: left != 1]} of topics that you may not see"
-    return f"{', '.join(names)}{f' and {left} more' if left else ''}"

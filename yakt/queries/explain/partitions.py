@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from yakt.controller.replaced_disks import emptied_replicas, last_in_sync
 from yakt.controller.topics import is_refused_as_cordoned
+from yakt.image.demotion import is_demoted, signs_of
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import find_partition, find_topic
@@ -13,6 +14,7 @@ from yakt.metadata.config_keys import split_list
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, RECOVERING, TOPIC_CONFIG, PartitionRow
 from yakt.queries import what_if
+from yakt.queries.explain import degraded
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool, id_list
 from yakt.queries.explain.context import ExplainContext
 from yakt.queries.explain.offline import explain_offline, unflushed
@@ -73,9 +75,15 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
     if row.leader == NO_LEADER:
         yield from explain_offline(state, context, row)
     else:
+        suspects = list(degraded.of_partition(state, context, row))
+        yield from suspects
         yield from _leadership(state, context, row)
         yield from _unavailable(state, context, row, out)
-        yield from _catching_up(state, context, row, [one for one in out if is_available(state, row, one)])
+        ready = [one for one in out if is_available(state, row, one)]
+        if not suspects or was_registered_by_hand(state, row.leader):
+            yield from _catching_up(state, context, row, ready)
+        elif ready:
+            yield from _throttles(state, context, row, ready)
     yield from _reassignment(state, context, row)
     if least := _unmet_minimum(state, context, row):
         are = "1 replica is" if len(row.isr) == 1 else f"{len(row.isr)} replicas are"
@@ -134,6 +142,10 @@ def _leadership(state: MetadataImage, context: ExplainContext, row: PartitionRow
         yield unflushed(row.leader)
     preferred = row.replicas[0]
     if preferred == row.leader:
+        return
+    if is_demoted(state, preferred) or signs_of(state, preferred) is not None:
+        if context.sees_brokers and is_demoted(state, preferred):
+            yield Finding(f"Broker {preferred} is the preferred leader, but it is demoted.")
         return
     if preferred not in row.isr or preferred in row.removing or not is_available(state, row, preferred):
         yield Finding(f"Broker {preferred} is the preferred leader. It can lead again once it is alive and in sync.")

@@ -1,0 +1,198 @@
+"""Automatic demotion ends the outage that one degraded broker causes, and does nothing in any other case."""
+
+import pytest
+
+from tests.controller.degraded import FAULTS, Fleet
+from yakt.controller.auto_demotion import DELAYS_MAX, QUIET_S, SHRINK_DELAY_S, SHRINK_MEMORY_S
+from yakt.metadata.records import NoOpRecord
+
+INELIGIBLE_REPLICA = 107
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_writes_resume_and_the_demotion_ends_a_while_after_the_last_sign(fault):
+    fleet = Fleet()
+    epochs = [row.leader_epoch for row in fleet.rows]
+    fleet.fail(0, fault)
+    fleet.run(19)
+    assert fleet.takes_writes
+    assert {0 in row.isr for row in fleet.rows} == {fault == "listener"}
+    if fault == "disk":
+        assert [row.leader_epoch - 1 for row in fleet.rows] == epochs
+    fleet.run(20)
+    fleet.fail(0, None)
+    fleet.run(58)
+    assert fleet.demoted == {0}
+    fleet.run(10)
+    assert (fleet.demoted, fleet.ever_demoted) == (set(), {0})
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_without_the_setting_the_signs_change_no_election_and_no_answer(fault):
+    def history(is_watched):
+        fleet = Fleet(on=())
+        if not is_watched:
+            fleet.cluster.active._demoter.detector.find_signs = lambda *_: []
+        fleet.fail(0, fault)
+        fleet.run(20)
+        assert bool(fleet.signs) == is_watched
+        fleet.do("BROKER FENCE 2")
+        fleet.do("PARTITION ELECT")
+        assert fleet.errors <= {0}
+        return [record for _, record in fleet.cluster.committed if type(record) is not NoOpRecord]
+
+    assert history(is_watched=True) == history(is_watched=False)
+
+
+def test_only_the_listed_signs_demote():
+    fleet = Fleet(on=("stalled", "unreachable"))
+    fleet.fail(0, "cut off")
+    fleet.run(25)
+    assert (fleet.ever_shown, fleet.ever_demoted, fleet.errors) == ({0}, set(), {0})
+
+
+@pytest.mark.parametrize("fault", ["disk", "listener", "data disk"])
+def test_brokers_that_fail_and_recover_a_little_apart_are_not_demoted(fault):
+    fleet = Fleet()
+    for broker_id, state, seconds in ((1, fault, 3), (2, fault, 45), (1, None, 8), (2, None, 10)):
+        fleet.fail(broker_id, state)
+        fleet.run(seconds, replicates=state is not None or broker_id == 2)
+    assert (fleet.ever_demoted, fleet.leaders) == (set(), [0, 1, 2])
+
+
+@pytest.mark.parametrize(("number", "isr", "demoted"), [(2, (2, 3), set()), (0, (0, 1), {0})])
+def test_a_report_against_another_broker_counts_unless_the_dropped_one_made_it(number, isr, demoted):
+    fleet = Fleet(5)
+    fleet.change_isr(3, 3, 4)
+    fleet.change_isr(4, 4, 1)
+    fleet.change_isr(number, *isr)
+    fleet.run(5, replicates=False)
+    assert (fleet.ever_shown, fleet.demoted) == ({0}, demoted)
+
+
+@pytest.mark.parametrize("is_unregistered", [False, True])
+def test_a_second_broker_waits_for_the_first_promotion_also_after_a_failover(is_unregistered):
+    fleet = Fleet(5)
+    fleet.do("CONFIG SET broker/0 yakt.demoted=auto")
+    if is_unregistered:
+        fleet.fail(0, "paused")
+        fleet.do("BROKER UNREGISTER 0")
+    fleet.fail_over()
+    fleet.run(3)
+    fleet.fail(1, "disk")
+    fleet.run(55)
+    assert fleet.demoted == {0}
+    fleet.run(4)
+    assert fleet.demoted == {1}
+
+
+def test_a_new_controller_waits_before_it_acts_on_an_inherited_sign():
+    fleet = Fleet()
+    fleet.do("CONFIG SET broker/0 yakt.demoted=false")
+    fleet.fail(0, "no fetches")
+    fleet.run(15)
+    fleet.fail_over()
+    fleet.do("CONFIG DELETE broker/0 yakt.demoted")
+    fleet.run(QUIET_S - 1)
+    assert not fleet.ever_demoted
+    fleet.run(2)
+    assert fleet.demoted == {0}
+
+
+def test_a_manual_demotion_stays_and_an_automatic_one_ends():
+    fleet = Fleet()
+    for broker_id in (0, 1):
+        fleet.do(f"CONFIG SET broker/{broker_id} yakt.demoted=auto")
+    fleet.do("BROKER DEMOTE 0")
+    fleet.run(62)
+    assert fleet.demoted == {0}
+
+
+def test_the_warning_of_a_promotion_says_how_to_prevent_the_next_demotion():
+    fleet = Fleet()
+    fleet.fail(0, "listener")
+    fleet.run(15)
+    warning = fleet.do("BROKER PROMOTE 0")["warning"]
+    fleet.run(1)
+    assert fleet.demoted == {0}
+    fleet.do(warning.rpartition("type ")[2].removesuffix("."))
+    fleet.run(5)
+    assert not fleet.demoted
+
+
+@pytest.mark.parametrize("least", [1, 2, 3])
+def test_a_stalled_broker_leaves_an_isr_only_when_that_is_large_enough(least):
+    fleet = Fleet(least=least)
+    fleet.do("BROKER FENCE 2")
+    fleet.fail(0, "disk")
+    fleet.run(11, replicates=False)
+    assert (fleet.rows[0].leader, fleet.rows[0].isr) == (1, (0, 1))
+    fleet.change_isr(0, 0, 1, 2)
+    fleet.run(1, replicates=False)
+    assert fleet.rows[0].isr == ((0, 1, 2) if least == 3 else (1, 2))
+
+
+def test_a_leader_may_remain_alone_after_the_delay():
+    fleet = Fleet()
+    assert fleet.change_isr(0, 0) == INELIGIBLE_REPLICA
+    fleet.run(SHRINK_DELAY_S - 1)
+    assert fleet.change_isr(0, 0) == INELIGIBLE_REPLICA
+    fleet.run(2)
+    assert fleet.change_isr(0, 0) == 0
+
+
+def test_a_leader_that_asks_rarely_is_not_refused_for_ever():
+    fleet = Fleet()
+    codes = []
+    for _ in range(DELAYS_MAX + 1):
+        codes.append(fleet.change_isr(0, 0))
+        fleet.run(SHRINK_MEMORY_S + 1, replicates=False)
+    assert codes == [INELIGIBLE_REPLICA] * DELAYS_MAX + [0]
+
+
+@pytest.mark.parametrize(("least", "fenced"), [(1, ()), (3, ()), (2, (2,))])
+def test_a_shrink_is_not_delayed_where_that_cannot_help(least, fenced):
+    fleet = Fleet(least=least)
+    for broker_id in fenced:
+        fleet.do(f"BROKER FENCE {broker_id}")
+    assert fleet.change_isr(0, 0) == 0
+
+
+def disturb(fleet, broker):
+    """Something that happens to healthy brokers."""
+    match fleet.random.choice(["failover", "restart", "controller pauses", "paused", *FAULTS]):
+        case "failover":
+            fleet.fail_over()
+        case "restart":
+            fleet.do(f"BROKER FENCE {broker.id}")
+            fleet.start(broker)
+        case "controller pauses":
+            fleet.cluster.now += fleet.random.uniform(1, 30)
+        case fault:
+            fleet.fail(broker.id, fault)
+            fleet.run(fleet.random.uniform(1, 5))
+            fleet.fail(broker.id, None)
+    fleet.run(fleet.random.uniform(4, 6))
+
+
+@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 60))])
+def test_only_a_broker_with_a_lasting_fault_is_demoted_and_never_two(seed):
+    fleet = Fleet(3 + seed % 3, seed, has_elr=seed % 2 == 0)
+    chance = fleet.random
+    for _ in range(6):
+        disturb(fleet, chance.choice(fleet.brokers))
+    assert not fleet.ever_shown
+    first, second, *healthy = chance.sample(fleet.brokers, len(fleet.brokers))
+    fleet.do("PARTITION ELECT")
+    fleet.fail(first.id, chance.choice([*FAULTS]))
+    fleet.run(20)
+    assert fleet.takes_writes
+    fleet.fail(second.id, chance.choice([*FAULTS]))
+    for _ in range(5):
+        disturb(fleet, chance.choice(healthy))
+        assert fleet.demoted == {first.id}
+    fleet.fail(first.id, None)
+    fleet.fail(second.id, None)
+    fleet.run(95)
+    assert (fleet.demoted, fleet.signs, fleet.takes_writes) == (set(), {}, True)
+    assert fleet.ever_demoted == {first.id}

@@ -1,0 +1,159 @@
+"""BROKER DEMOTE and BROKER PROMOTE, and the rank of a demoted broker in every kind of election."""
+
+import pytest
+
+from tests.controller.degraded import Fleet
+from yakt.controller.partition_jobs import PIECE_PARTITIONS
+from yakt.controller.partitions import NEW_LEADER_ELECTED
+from yakt.errors import RefusedError
+from yakt.metadata import commands as c
+from yakt.metadata.entities import Entity
+from yakt.metadata.records import ConfigRecord
+from yakt.metadata.rows import BROKER_CONFIG, RECOVERED
+from yakt.queries.in_words import in_words
+from yakt.queries.what_if import after_loss
+
+WAYS = ["BROKER DEMOTE 0", "CONFIG SET broker/0 yakt.demoted=TRUE"]
+
+
+@pytest.fixture
+def fleet():
+    return Fleet(on=())
+
+
+@pytest.mark.parametrize("line", WAYS)
+def test_a_demotion_moves_leaderships_and_nothing_else_until_the_promotion(fleet, line):
+    before = [(row.replicas, row.isr) for row in fleet.rows]
+    assert "acks=1" in fleet.do(line, check=True)["warning"]
+    fleet.wait(1)
+    assert (fleet.leaders, fleet.demoted) == ([0, 1, 2], set())
+    fleet.do(line)
+    fleet.wait(1)
+    assert fleet.leaders == [1, 1, 2]
+    assert [(row.replicas, row.isr) for row in fleet.rows] == before
+    assert fleet.do("PARTITION ELECT")["elected"] == 0
+    with pytest.raises(RefusedError, match="is demoted") as refused:
+        fleet.do("PARTITION LEADER t:0")
+    assert refused.value.code == "ELECTION_NOT_NEEDED"
+    fleet.do(fleet.do("BROKER PROMOTE 0")["hint"])
+    assert fleet.leaders == [0, 1, 2]
+    assert {"broker 0 was demoted", "broker 0 was promoted"} <= {*map(in_words, fleet.cluster.told)}
+
+
+@pytest.mark.parametrize("way", [*WAYS, "AlterConfigs", "interrupted"])
+def test_a_demotion_reaches_partitions_beyond_the_first_piece(fleet, way):
+    fleet.cluster.topic("many", *[(0, 1)] * (PIECE_PARTITIONS + 1))
+    if way == "interrupted":
+        fleet.cluster.write(ConfigRecord(BROKER_CONFIG, "0", "yakt.demoted", "true"))
+    elif way == "AlterConfigs":
+        change = c.ConfigChange(key="yakt.demoted", operation="set", value="true")
+        fleet.cluster.do(c.Batch((c.AlterConfigs(Entity("broker", "0"), (change,), is_forwarded=True),)))
+    else:
+        fleet.do(way)
+    fleet.cluster.wait(1)
+    assert fleet.cluster.image.partition_table.counts.led[0] == 0
+
+
+def test_a_demoted_broker_leads_only_while_nobody_else_can(fleet):
+    fleet.do("BROKER DEMOTE 0")
+    assert after_loss(fleet.cluster.image, fleet.cluster.settings, fleet.rows[2], 2, ())[0].leader == 1
+    fleet.do("BROKER FENCE 2")
+    assert fleet.leaders == [1, 1, 1]
+    fleet.do("BROKER FENCE 1")
+    assert fleet.leaders == [0, 0, 0]
+    fleet.beat(fleet.brokers[2])
+    assert fleet.change_isr(0, 0, 2) == NEW_LEADER_ELECTED
+    assert fleet.leaders == [2, 0, 0]
+
+
+def test_new_partitions_and_unclean_elections_rank_a_demoted_broker_last(fleet):
+    fleet.do("BROKER DEMOTE 0")
+    topic_id = fleet.cluster.topic("new", (0, 2))
+    fleet.do("PARTITION CREATE new replicas=[0,1]")
+    fleet.do("PARTITION CREATE new replicas=[0]")
+    assert [fleet.cluster.image.partitions.get((topic_id, n)).leader for n in range(3)] == [2, 1, 0]
+    fleet.change_isr(0, 1)
+    fleet.do("BROKER FENCE 1")
+    assert fleet.do("PARTITION LEADER t:0 unclean=true")["leader"] == 2
+
+
+def test_a_demotion_causes_no_unclean_election_and_says_what_stays(fleet):
+    fleet.do("CONFIG SET topic/t unclean.leader.election.enable=true")
+    fleet.change_isr(0, 0)
+    for check in (True, False):
+        answer = fleet.do("BROKER DEMOTE 0", check=check)
+        assert (answer["moved"], answer["staying"], answer["hint"]) == (0, 1, "PARTITION LIST leader=0")
+        assert "can lose acknowledged records" in answer["warning"]
+    assert fleet.leaders[0] == 0
+    assert "losing records: t:0." in fleet.explain("broker/0")
+
+
+@pytest.mark.parametrize("line", [*WAYS, "PARTITION LEADER t:0 to=2"])
+def test_only_an_eligible_replica_takes_over_from_a_lone_leader(line):
+    fleet = Fleet(on=(), has_elr=True)
+    fleet.change_isr(0, 0, 2)
+    fleet.change_isr(0, 0)
+    with pytest.raises(RefusedError, match="out of sync"):
+        fleet.do("PARTITION LEADER t:0 to=1")
+    assert "acks=1" in fleet.do(line)["warning"]
+    fleet.wait(1)
+    row = fleet.rows[0]
+    assert (row.leader, row.isr, row.elr, row.recovery) == (2, (2,), (0,), RECOVERED)
+    assert fleet.do("BROKER DEMOTE 0")["moved"] == fleet.do("BROKER DEMOTE 2")["staying"] - 1 == 0
+
+
+def test_an_eligible_replica_does_not_replace_an_isr_of_several_members():
+    fleet = Fleet(on=(), has_elr=True, least=3)
+    fleet.change_isr(0, 0, 1)
+    with pytest.raises(RefusedError):
+        fleet.do("PARTITION LEADER t:0 to=2")
+
+
+def test_a_failover_does_not_hand_a_lone_demoted_leaders_partition_to_a_replica_that_is_behind():
+    fleet = Fleet(on=(), has_elr=True)
+    fleet.change_isr(0, 0)
+    fleet.cluster.write(ConfigRecord(BROKER_CONFIG, "0", "yakt.demoted", "true"))
+    fleet.cluster.wait(1)
+    assert fleet.leaders[0] == 0
+
+
+def test_a_demotion_hands_nothing_to_a_degraded_broker(fleet):
+    fleet.cluster.topic("pair", (0, 1))
+    fleet.fail(1, "listener")
+    fleet.run(15)
+    assert fleet.do("BROKER DEMOTE 0")["staying"] == 1
+    assert fleet.leaders[0] == 2
+
+
+def test_the_operator_can_still_name_a_demoted_broker(fleet):
+    fleet.do("BROKER DEMOTE 0")
+    assert "is demoted" in fleet.do("PARTITION LEADER t:1 to=0")["warning"]
+    assert fleet.do("BROKER DEMOTE 0")["moved"] == 1
+
+
+@pytest.mark.parametrize("setting", ["broker/0 yakt.demoted=yes", "broker/ yakt.demoted=true"])
+def test_a_value_without_effect_gets_a_warning(fleet, setting):
+    assert "yakt.demoted" in fleet.do(f"CONFIG SET {setting}")["warning"]
+    fleet.wait(1)
+    assert (fleet.leaders, fleet.demoted) == ([0, 1, 2], set())
+
+
+def test_a_promotion_keeps_a_ban_and_works_without_a_registration(fleet):
+    fleet.do("CONFIG SET broker/0 yakt.demoted=false")
+    assert "not demoted" in fleet.do("BROKER PROMOTE 0")["warning"]
+    assert "replaces yakt.demoted=false" in fleet.do("BROKER DEMOTE 0")["warning"]
+    fleet.do("BROKER UNREGISTER 0")
+    fleet.do("BROKER PROMOTE 0")
+    assert not fleet.demoted
+    for line in ("BROKER PROMOTE 0", "BROKER DEMOTE 0"):
+        with pytest.raises(RefusedError) as refused:
+            fleet.do(line)
+        assert refused.value.code == "UNKNOWN_BROKER"
+
+
+def test_if_offset_notices_a_demotion(fleet):
+    offset = fleet.cluster.image.end_offset
+    fleet.do("CONFIG SET topic/t retention.ms=1000000")
+    fleet.do("BROKER DEMOTE 0", if_offset=offset)
+    with pytest.raises(RefusedError, match="broker/0"):
+        fleet.do("BROKER PROMOTE 0", if_offset=offset)

@@ -1,0 +1,146 @@
+"""Each fault shows its sign at the right broker, and the harmless causes of the same evidence show none."""
+
+import pytest
+
+from tests.controller.degraded import FAULTS, Fleet
+from tests.controller.probed_brokers import REFUSED, UNKNOWN
+from yakt.controller.signs import REPORTS_S
+from yakt.metadata.commands import HeartbeatBroker
+
+
+@pytest.fixture
+def fleet():
+    return Fleet(on=())
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_sign_lasts_through_a_failover_until_the_fault_ends(fleet, fault):
+    fleet.fail(0, fault)
+    fleet.run(8)
+    assert not fleet.signs
+    fleet.run(12)
+    signs = fleet.signs
+    assert signs[0][0] == FAULTS[fault]
+    fleet.fail_over()
+    fleet.run(3)
+    assert fleet.signs == signs
+    fleet.fail(0, None)
+    fleet.run(6)
+    assert (len(fleet.cluster.reload().signs), fleet.ever_shown) == (0, {0})
+
+
+def test_a_port_that_was_unreachable_for_long_is_soon_seen_to_work(fleet):
+    fleet.fail(0, "listener")
+    fleet.run(65)
+    fleet.fail(0, None)
+    fleet.run(6.5)
+    assert not fleet.signs
+
+
+def test_a_restart_ends_the_signs_and_a_broker_that_never_fetched_is_not_stalled(fleet):
+    fleet.fail(0, "no fetches")
+    fleet.run(10)
+    fleet.do("BROKER FENCE 0")
+    assert not fleet.signs
+    fleet.start(fleet.brokers[0])
+    assert not fleet.signs
+    fleet.run(12)
+    assert not fleet.signs
+
+
+def test_a_controller_without_crash_detection_does_not_keep_a_sign_that_it_cannot_check(fleet):
+    fleet.fail(0, "listener")
+    fleet.run(15)
+    fleet.fail_over()
+    fleet.cluster.active.crashes = None
+    fleet.run(3)
+    assert not fleet.signs
+
+
+def test_a_broker_whose_heartbeat_returns_before_its_fetch_after_a_pause_is_not_stalled(fleet):
+    fleet.beat(fleet.brokers[0])
+    for fault, seconds in (("paused", 6.5), ("no fetches", 4), (None, 1)):
+        fleet.fail(0, fault)
+        fleet.run(seconds)
+    assert not fleet.ever_shown
+
+
+@pytest.mark.parametrize("fault", ["no fetches", "listener"])
+def test_a_fault_of_all_brokers_is_taken_for_one_of_the_controller(fleet, fault):
+    for broker in fleet.brokers:
+        fleet.fail(broker.id, fault)
+    fleet.run(20)
+    assert not fleet.ever_shown
+
+
+def test_a_pause_of_the_controller_stalls_nobody(fleet):
+    fleet.cluster.now += 30
+    fleet.fail(0, "no fetches")
+    fleet.beat(*fleet.brokers)
+    fleet.run(3)
+    assert not fleet.ever_shown
+
+
+@pytest.mark.parametrize(("outcome", "count", "shown"), [(REFUSED, 1, set()), (REFUSED, 2, {0}), (UNKNOWN, 1, {0})])
+def test_a_removed_listener_is_no_sign(fleet, outcome, count, shown):
+    fleet.answer(fleet.brokers[0], outcome, fleet.brokers[0].ports[:count])
+    fleet.run(15)
+    assert fleet.ever_shown == shown
+
+
+def test_a_port_that_never_accepted_is_no_sign(fleet):
+    fleet.fail(0, "listener")
+    fleet.fail_over()
+    fleet.run(20)
+    assert not fleet.ever_shown
+
+
+def test_failed_probes_count_only_in_a_row(fleet):
+    for fault in ("listener", None) * 3:
+        fleet.fail(0, fault)
+        fleet.run(5)
+    assert not fleet.ever_shown
+
+
+def apply_nothing(fleet):
+    fleet.cluster.do(HeartbeatBroker(0, fleet.brokers[0].epoch, at=fleet.rows[2].offset - 1))
+
+
+EXCUSES = {
+    "none": lambda fleet: None,
+    "the first report is old": lambda fleet: fleet.run(REPORTS_S + 1, replicates=False),
+    "it has rejoined": lambda fleet: fleet.change_isr(1, 1, 2, 0),
+    "the same leader": lambda fleet: fleet.do("PARTITION LEADER t:2 to=1"),
+    "the leader has no other follower": lambda fleet: fleet.change_isr(2, 2, 0),
+    "a throttle": lambda fleet: fleet.do("CONFIG SET topic/t follower.replication.throttled.replicas=*"),
+    "a reassignment": lambda fleet: (fleet.cluster.broker(9), fleet.do("PARTITION REASSIGN t:2 replicas=[2,0,9]")),
+    "it is still creating the partition": apply_nothing,
+    "it sends no heartbeats": lambda fleet: fleet.fail(0, "paused"),
+}
+
+
+@pytest.mark.parametrize("excuse", EXCUSES)
+def test_a_second_leaders_report_is_a_sign_unless_there_is_an_excuse(fleet, excuse):
+    fleet.change_isr(1, 1, 2)
+    EXCUSES[excuse](fleet)
+    assert fleet.change_isr(2, *(one for one in fleet.rows[2].isr if one)) == 0
+    fleet.run(4, replicates=False)
+    assert fleet.ever_shown == ({0} if excuse == "none" else set())
+
+
+def test_a_broker_that_rejoins_just_after_the_reports_shows_no_sign(fleet):
+    fleet.change_isr(1, 1, 2)
+    fleet.change_isr(2, 2, 1)
+    fleet.wait(0.1)
+    fleet.beat(fleet.brokers[0])
+    fleet.run(1.5, replicates=False)
+    fleet.run(3)
+    assert not fleet.ever_shown
+
+
+def test_the_sign_of_a_dropped_broker_ends_with_its_partitions(fleet):
+    fleet.fail(0, "data disk")
+    fleet.run(20)
+    fleet.do("TOPIC DELETE t")
+    fleet.run(1, replicates=False)
+    assert (fleet.signs, fleet.ever_shown) == ({}, {0})

@@ -1,0 +1,31 @@
+"""Looks up whether a broker is demoted, and whether it shows signs of being degraded."""
+
+from yakt.image.state import State
+from yakt.metadata.demotion import DEMOTED, Demotion, parse_demotion
+from yakt.metadata.rows import BROKER_CONFIG, BrokerSigns
+
+
+def demotion_of(state: State, broker_id: int) -> Demotion | None:
+    """The broker's own value of `yakt.demoted`; None if it has no valid one."""
+    text = state.config(BROKER_CONFIG, str(broker_id), DEMOTED)
+    return None if text is None else parse_demotion(text)
+
+
+def is_demoted(state: State, broker_id: int) -> bool:
+    """Whether elections rank the broker last."""
+    demotion = demotion_of(state, broker_id)
+    return demotion is not None and demotion is not Demotion.FORBIDDEN
+
+
+def signs_of(state: State, broker_id: int) -> BrokerSigns | None:
+    """The signs of an active broker, if it has any. Those of an earlier process do not count."""
+    signs = state.signs.get(broker_id)
+    broker = state.brokers.get(broker_id)
+    if signs is None or broker is None or not broker.active or broker.epoch != signs.epoch:
+        return None
+    return signs
+
+
+def degraded_brokers(state: State) -> list[BrokerSigns]:
+    """The signs of all brokers, by id."""
+    return [signs for broker_id in state.signs.sorted_keys() if (signs := signs_of(state, broker_id)) is not None]

@@ -1,0 +1,52 @@
+"""Describes the signs of degraded brokers, for HEALTH, EXPLAIN and WHATIF. `yakt.controller.signs` finds them."""
+
+from collections.abc import Iterator
+
+from yakt.image.demotion import degraded_brokers, is_demoted
+from yakt.image.state import State
+from yakt.metadata.answers import Pairs
+from yakt.metadata.reasons import Reason, ReasonCode
+from yakt.metadata.rows import BrokerSigns
+from yakt.queries.in_words import brokers, numbers
+
+BROKERS_MAX = 5
+"""A reply names at most this many brokers. BROKER LIST has the signs of all."""
+
+
+def describe_signs(signs: BrokerSigns) -> Iterator[Reason]:
+    """What was seen and what to check, for each sign. The text follows the broker's name."""
+    if signs.is_stalled:
+        text = (
+            "is stalled: it sends heartbeats, but no longer fetches the metadata log, so check whether its disk hangs"
+        )
+        yield Reason(ReasonCode.BROKER_STALLED, text)
+    if ports := signs.unreachable_ports:
+        text = (
+            "is unreachable: it sends heartbeats, but the active controller can no longer connect to its "
+            f"port{'s'[: len(ports) != 1]} {numbers(ports)}, so check its listeners and the firewall"
+        )
+        yield Reason(ReasonCode.BROKER_UNREACHABLE, text)
+    if signs.dropped_by:
+        text = (
+            f"was dropped from the ISRs of {brokers(signs.dropped_by)}, which kept other followers: check its data "
+            "disks, its load, and its network to the other brokers"
+        )
+        yield Reason(ReasonCode.BROKER_DROPPED, text)
+
+
+def degraded_reasons(state: State) -> Iterator[Reason]:
+    """HEALTH's reasons about degraded brokers."""
+    for signs in degraded_brokers(state)[:BROKERS_MAX]:
+        effect = "it is demoted" if is_demoted(state, signs.id) else "the partitions that it leads may take no writes"
+        for found in describe_signs(signs):
+            yield Reason(found.code, f"broker {signs.id} {found.text}; {effect}; see EXPLAIN broker/{signs.id}")
+
+
+def forecast_warning(state: State) -> Pairs:
+    """WHATIF's warning while a broker is degraded. The verdict itself follows from the ISRs alone."""
+    degraded = [signs.id for signs in degraded_brokers(state)[:BROKERS_MAX]]
+    if not degraded:
+        return {}
+    return {
+        "warning": f"This forecast counts on all in-sync replicas, but {brokers(degraded)} may not serve: see HEALTH."
+    }
