@@ -4,15 +4,34 @@ import errno
 import fcntl
 import os
 import sys
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
 
 import pytest
 
-from tests.support.syncs import recorded_syncs
 from yakt.storage.damage import DISK_ERRNOS
 from yakt.storage.disk import FailStopDisk, Space
 from yakt.storage.files import OsFiles
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="other systems use other calls")
+
+
+@contextmanager
+def recorded_syncs(root):
+    """Yields a list with the call, the path below `root`, and the bytes or names that each sync has made durable."""
+    syncs = []
+
+    def sync(call, handle):
+        path = Path(f"/proc/self/fd/{handle}").readlink()
+        contents = sorted(os.listdir(path)) if path.is_dir() else path.read_bytes()
+        syncs.append((call.__name__, os.path.relpath(path, root), contents))
+        call(handle)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(os, "fsync", partial(sync, os.fsync))
+        patch.setattr(os, "fdatasync", partial(sync, os.fdatasync))
+        yield syncs
 
 
 @pytest.fixture
