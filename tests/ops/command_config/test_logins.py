@@ -1,4 +1,4 @@
-"""The choice of a login, and JAAS files. tests/kafka/real/test_client_logins.py logs in at a real broker."""
+"""The choice of a login, and JAAS files. test_real_logins.py logs in at a real broker."""
 
 import sys
 
