@@ -18,7 +18,8 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.external]
 ROOT = Path(__file__).parent.parent
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 EXTRAS = PROJECT["optional-dependencies"]
-REQUIREMENTS = PROJECT["dependencies"] + [one for name in EXTRAS.keys() - {"test", "lint"} for one in EXTRAS[name]]
+FOR_USE = EXTRAS.keys() - {"test", "lint", "kerberos"}
+REQUIREMENTS = PROJECT["dependencies"] + [one for name in FOR_USE for one in EXTRAS[name]]
 FOR_TESTS = ("hypothesis", "pexpect", "pyte", "pytest", "pytest-trio")
 TESTS = (
     "tests/cluster/test_cluster.py::test_after_sigterm_a_leader_hands_over_before_it_stops",
