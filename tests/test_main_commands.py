@@ -74,21 +74,21 @@ def test_every_command_that_the_help_lists(tmp_path):
     yakt.run("certs new certs 1=localhost")
     yakt.run("completion bash")
     yakt.run("sim --seed 1 --events 200")
-    yakt.run("bench image --topics 10 --brokers 3 --rounds 1")
+    yakt.run("bench image --topics 10 --brokers 4 --led 10 --rounds 1")
     with yakt.running("dev --nodes 1 --base-port 0 --simulated 3 --data dev --topic t", "Kafka clients connect to"):
         node = tomllib.loads((tmp_path / "dev" / "node1.toml").read_text())
         server = f"--server {node['line']['listen']}"
         for line in (
             "health",
             "explain t:0",
-            "whatif down broker/11",
+            "whatif down brokers=11",
             "history topic/t",
             "help",
             "snapshot save backup",
         ):
             yakt.run(f"{line} {server}")
         yakt.run("probe dev/node1.toml")
-        yakt.run(f"reassign plan plan.json --replication 2 {server}")
+        yakt.run(f"reassign plan plan.json --replication 2 --topics t {server}")
         yakt.run(f"reassign apply plan.json --throttle none {server}")
         yakt.run(f"roll roll.json --dry-run {server} -- true {{id}}")
         port = free_ports(2)

@@ -62,6 +62,9 @@ class KafkaCluster:
 
     `port` fixes the port of the first broker. The other brokers follow it, and each further listener takes the next
     block of ports: with three brokers, 9092 to 9094 and then 9095 to 9097.
+
+    With `strict=True`, the brokers apply retention and compaction, and answer the request that creates a topic
+    automatically with UNKNOWN_TOPIC_OR_PARTITION, as Kafka does. Use it for new tests.
     """
 
     def __init__(
@@ -77,6 +80,7 @@ class KafkaCluster:
         users: Mapping[str, str] | None = None,
         topics: Sequence[str] | Mapping[str, int | None] | None = None,
         port: int | None = None,
+        strict: bool = False,
     ) -> None:
         if brokers not in range(1, BROKERS_MAX + 1):
             raise ValueError(f"brokers={brokers!r} is not a number from 1 to {BROKERS_MAX}")
@@ -84,6 +88,8 @@ class KafkaCluster:
             raise ValueError(f"nodes={nodes!r} is not 1, 3 or 5")
         if not timeout > 0:
             raise ValueError(f"timeout={timeout!r} is not a positive number of seconds")
+        if strict not in (True, False):
+            raise ValueError(f"strict={strict!r} is not True or False")
         protocols = _checked("security_protocol", checked_protocols, security_protocol)
         if advertise is not None:
             check_advertised(advertise)
@@ -98,7 +104,8 @@ class KafkaCluster:
             "brokers": int(brokers),
             "nodes": int(nodes),
             "memory": memory_size(memory),
-            "config": _checked_config(config, brokers, protocols),
+            "config": _checked_config(config, brokers, protocols, strict),
+            "strict": strict,
             "advertise": advertise,
             "protocols": protocols,
             "port": port or 0,
@@ -289,6 +296,13 @@ class KafkaCluster:
                 return state
             what = f"the wait for a change of {topic}:{partition}, which is {state},"
 
+    def clean_logs(self) -> None:
+        """Roll the segments of all topics, and run retention and compaction once. This also works without `strict`.
+
+        As in Kafka, retention deletes only whole segments, and a tombstone survives its first compaction.
+        """
+        self._ask("clean_logs()", "clean logs")
+
     # --- failure injection; these methods take ids or lists of ids, and all but `lag` and `fail` also take node ids
 
     def kill(self, *ids: int | Iterable[int], wait: bool = True) -> None:
@@ -413,14 +427,17 @@ def _checked(argument: str, check: Callable[..., _T], *values: object) -> _T:
         raise ValueError(f"{argument}: {exc}") from None
 
 
-def _checked_config(config: Mapping[str, object] | None, brokers: int, protocols: Sequence[str]) -> dict[str, str]:
+def _checked_config(
+    config: Mapping[str, object] | None, brokers: int, protocols: Sequence[str], is_strict: bool
+) -> dict[str, str]:
     if config is None:
         return {}
     if not isinstance(config, Mapping):
         raise ValueError(f"config={config!r} is not a dict, such as {{'num.partitions': 3}}")
     from yakt.lab.broker.config import BrokerConfig  # most clusters need not wait for this import
 
-    return BrokerConfig(config, brokers, *protocols).given
+    checked = BrokerConfig(config, brokers, *protocols, is_strict=is_strict)
+    return checked.given | checked.ignored
 
 
 def _checked_users(users: object, protocols: tuple[str, ...]) -> dict[str, str]:

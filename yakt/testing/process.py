@@ -77,6 +77,9 @@ class _Orders:
                 order = fail_order(ids, api, error, count, topic=topic, delay_s=delay)
                 _report(f"order: fail {' '.join(map(str, ids))} {order.options}")
                 self.brokers.obey(order)
+            case ["clean logs"]:
+                _report("order: clean logs")
+                await self.brokers.clean_logs()
             case ["catch up"]:
                 await self.brokers.controller.catch_up()
             case ["settle"]:
@@ -140,7 +143,7 @@ def _access(directory: Path, wanted: Any) -> Access:
 
 
 async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
-    config = BrokerConfig(wanted["config"], wanted["brokers"], *access.protocols)
+    config = BrokerConfig(wanted["config"], wanted["brokers"], *access.protocols, is_strict=wanted["strict"])
     first_port = wanted["port"]
     fixed_ports = range(first_port, first_port + wanted["brokers"] * len(access.listeners))
     configs = dev_configs(directory, nodes=wanted["nodes"], base_port=0, avoid=fixed_ports)

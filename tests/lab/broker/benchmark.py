@@ -2,20 +2,30 @@
 
 CPU time and memory are those of all processes of a cluster, nodes included. Memory is the proportional set size, in
 which a page that several processes share counts once.
+
+With `--before COMMIT`, the fixture is compared with that of an earlier release instead, which needs no Java.
 """
 
+import argparse
+import json
 import os
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple
 
 from yakt.lab.dev.own_command import yakt_command
 from yakt.testing import KafkaCluster
 
 RECORDS = 120_000
+KEYS = 1000
+MEMORY = 16 * 2**20
+ROUNDS = 9
+ROOT = Path(__file__).parents[3]
 
 
 class Cost(NamedTuple):
@@ -47,10 +57,10 @@ def cost_of(pids: list[int]) -> Cost:
     return Cost(ticks / os.sysconf("SC_CLK_TCK"), kilobytes / 1024)
 
 
-def traffic_s(address: str, pids: list[int]) -> float:
+def traffic_s(address: str, pids: list[int], topic: str = "load") -> float:
     """The CPU time of a cluster for records of 100 bytes in batches of 16 KB, written to three replicas and read."""
     lines = b"".join(b"%0100d\n" % number for number in range(RECORDS))
-    kcat = ["kcat", "-b", address, "-t", "load", "-p", "0"]
+    kcat = ["kcat", "-b", address, "-t", topic, "-p", "0"]
     subprocess.run([*kcat, "-P"], input=b"first\n", check=True)
     before = cost_of(pids)
     subprocess.run([*kcat, "-P", "-Xbatch.size=16384", "-Xacks=all", "-Xmax.in.flight=1"], input=lines, check=True)
@@ -60,10 +70,10 @@ def traffic_s(address: str, pids: list[int]) -> float:
 
 
 @contextmanager
-def running_fixture() -> Iterator[tuple[str, list[int]]]:
+def running_fixture(**arguments: object) -> Iterator[tuple[str, list[int]]]:
     """The cluster of the fixture: the address of a broker, and all processes."""
     others = children_of(os.getpid())
-    with KafkaCluster(timeout=300) as cluster:
+    with KafkaCluster(timeout=300, **arguments) as cluster:
         yield cluster.address(11), [pid for pid in children_of(os.getpid()) if pid not in others]
 
 
@@ -80,8 +90,49 @@ def running_dev(*arguments: str) -> Iterator[tuple[str, list[int]]]:
             dev.communicate()
 
 
-def main() -> int:
-    """Print the figures; the exit status is 1 if one is beyond its bound."""
+def overfill_compacted_topic() -> tuple[Cost, bool]:
+    """Write ten times the memory limit. Returns the cost, and whether each key has its last value afterwards."""
+    count = 10 * MEMORY // 100
+    lines = [b"first:written once", *(b"%d:%0100d" % (number % (KEYS - 1), number) for number in range(count))]
+    options = {"strict": True, "memory": MEMORY, "topics": ["state"], "config": {"log.cleanup.policy": "compact"}}
+    with running_fixture(**options) as (address, pids):
+        kcat = ["kcat", "-b", address, "-t", "state", "-K:"]
+        subprocess.run([*kcat, "-P", "-Xenable.idempotence=true"], input=b"\n".join(lines), check=True)
+        read = subprocess.check_output([*kcat, "-C", "-q", "-e"]).splitlines()
+        return cost_of(pids), dict(one.split(b":") for one in read) == dict(one.split(b":") for one in lines)
+
+
+def measure_fixture(arguments: dict[str, object]) -> tuple[float, float]:
+    """The CPU time of the start, and of RECORDS records, with whichever YAKt is on the path."""
+    with running_fixture(**arguments) as (address, pids):
+        start_s = cost_of(pids).cpu_s
+        return start_s, sum(traffic_s(address, pids, f"load-{number}") for number in range(3)) / 3
+
+
+def compare_with(commit: str) -> dict[str, bool]:
+    """Measure both releases in turns, and compare the medians. The first round only compiles the modules."""
+    with tempfile.TemporaryDirectory() as earlier:
+        archive = subprocess.check_output(["git", "archive", commit, "yakt"], cwd=ROOT)
+        subprocess.run(["tar", "-x"], input=archive, cwd=earlier, check=True)
+        sides = {commit: (earlier, {}), "now": (ROOT, {}), "now, strict": (ROOT, {"strict": True})}
+        bytecode = {"PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": f"{earlier}/bytecode"}
+        runs = {name: [] for name in sides}
+        for _ in range(1 + ROUNDS):
+            for name, (source, arguments) in sides.items():
+                command = [sys.executable, "-P", __file__, "--measure", json.dumps(arguments)]
+                environment = os.environ | bytecode | {"PYTHONPATH": str(source)}
+                runs[name].append(json.loads(subprocess.check_output(command, cwd=source, env=environment)))
+    medians = {name: list(map(median, zip(*each[1:], strict=True))) for name, each in runs.items()}
+    checks = {}
+    for name, (start_s, records_s) in medians.items():
+        start = start_s / medians[commit][0]
+        throughput = medians[commit][1] / records_s
+        checks[f"{name:12} start   {start_s:5.2f} s   CPU time   {start:.2f}, at most 1.1"] = start <= 1.1
+        checks[f"{name:12} records {records_s:5.2f} s   throughput {throughput:.2f}, at least 0.9"] = throughput >= 0.9
+    return checks
+
+
+def compare_with_kafka() -> dict[str, bool]:
     with running_fixture():
         pass  # this compiles the modules
     with running_fixture() as (address, pids):
@@ -90,7 +141,7 @@ def main() -> int:
         real, real_traffic_s = cost_of(pids), traffic_s(address, pids)
     with running_dev("--simulated=200") as (_, pids):
         many = cost_of(pids)
-    checks = {
+    return {
         f"start of the fixture            {fixture}   at most 2 s, 100 MB": fixture.cpu_s <= 2
         and fixture.megabytes <= 100,
         f"the same with Kafka's brokers   {real}   at least ten times as much": all(
@@ -101,6 +152,20 @@ def main() -> int:
         <= 2,
         f"the same with Kafka's brokers   {real_traffic_s:6.2f} s": True,
     }
+
+
+def main() -> int:
+    """Print the figures; the exit status is 1 if one is beyond its bound."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--before", metavar="COMMIT")
+    parser.add_argument("--measure", type=json.loads, help=argparse.SUPPRESS)
+    arguments = parser.parse_args()
+    if arguments.measure is not None:
+        print(json.dumps(measure_fixture(arguments.measure)))
+        return 0
+    checks = compare_with(arguments.before) if arguments.before else compare_with_kafka()
+    cost, is_complete = overfill_compacted_topic()
+    checks[f"10 times {MEMORY >> 20} MiB, compacted      {cost}   all {KEYS:,} keys are current"] = is_complete
     for line, holds in checks.items():
         print(line + ("" if holds else "   MISSED"))
     return not all(checks.values())

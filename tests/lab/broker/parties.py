@@ -51,6 +51,10 @@ class Producer:
 
     def send(self, value: bytes, version: int = 11, attributes: int = TRANSACTIONAL) -> int:
         records = encoded(value, producer=(self.id, self.epoch, self.sequence), attributes=attributes)
+        return self.send_batch(records, version)
+
+    def send_batch(self, records: bytes, version: int = 11) -> int:
+        """Send a batch of one record."""
         data = logs.ProduceTopic(self.name, partition_data=(logs.ProducePartition(0, records),))
         self.leader.send(apis.PRODUCE, logs.ProduceRequest(self.name, -1, 100_000, (data,)), version)
         code, _ = self.leader.produced()

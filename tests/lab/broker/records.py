@@ -2,12 +2,14 @@
 
 import gzip
 import struct
+import sys
 from collections.abc import Sequence
+from importlib import import_module
 
 import google_crc32c
 
 from yakt.lab.broker.batches import ProducedBatch, read_batch
-from yakt.wire.varint import encode_varint, read_varint
+from yakt.wire.varint import encode_varint, read_varint, read_varlong
 
 NOW_MS = 1_700_000_000_000
 TRANSACTIONAL, CONTROL = 0x10, 0x20
@@ -41,6 +43,21 @@ def gzipped(*values: bytes) -> bytes:
     return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, google_crc32c.value(body)) + body
 
 
+def keyed(*records: str, timestamp: int = NOW_MS, producer=(-1, -1, -1), attributes: int = 0) -> bytes:
+    """A batch of records such as "key=value", or "key" for a tombstone. `attributes` may name gzip or zstd."""
+    data = b""
+    for delta, text in enumerate(records):
+        key, equals, value = text.encode().partition(b"=")
+        record = bytes(2) + encode_varint(delta) + encode_varint(len(key) or -1) + key
+        record += encode_varint(len(value) if equals else -1) + value + b"\0"
+        data += encode_varint(len(record)) + record
+    if codec := attributes & 7:
+        zstd = "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd"
+        data = import_module({1: "gzip", 4: zstd}[codec]).compress(data)
+    body = struct.pack(">hiqqqhii", attributes, len(records) - 1, timestamp, timestamp, *producer, len(records)) + data
+    return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, google_crc32c.value(body)) + body
+
+
 def batch(*values: bytes, **options: object) -> ProducedBatch:
     """The same, as a broker has read it."""
     return read_batch(encoded(*values, **options), 2**20)
@@ -57,7 +74,7 @@ def decoded(data: bytes) -> list[tuple[int, bytes]]:
             size, start = read_varint(data, position)
             numbers, at = [], start + 1
             for index in range(4):
-                number, at = read_varint(data, at)
+                number, at = read_varlong(data, at)
                 numbers.append(number)
                 at += max(number, 0) if index == 2 else 0  # the key
             found.append((base_offset + numbers[1], data[at : at + numbers[3]]))

@@ -63,33 +63,23 @@ def pipeline(cluster, topic, kind):
     producer.list_topics(topic, WAIT_S)
     reports = []
 
-    def send():
-        reports.clear()
+    def has_failed():
+        return any(error for error, _ in reports)
+
+    if kind == "transactional":
+        producer.init_transactions(WAIT_S)
+        producer.begin_transaction()
+    with suppress(confluent_kafka.KafkaException, SystemError):  # the latter wraps a fatal error during a callback
         for number in range(8):
             producer.produce(
                 topic, b"%d" % number, on_delivery=lambda error, sent: reports.append((error, sent.value()))
             )
-
-    def has_failed():
-        return any(error for error, _ in reports)
-
-    def transact():
-        producer.begin_transaction()
-        send()
-        eventually(lambda: not producer.flush(0) or has_failed())  # after an error, the rest stays in the queue
-        (producer.abort_transaction if has_failed() else producer.commit_transaction)(WAIT_S)
-        return not has_failed()
-
-    try:
-        if kind == "transactional":
-            producer.init_transactions(WAIT_S)
-            eventually(transact)
-        else:
-            send()
-            assert producer.flush(WAIT_S) == 0, topic
-    except (confluent_kafka.KafkaException, SystemError):  # the latter wraps a fatal error during a callback
-        if kind == "transactional":
-            return []
+        # After a fatal error, or any error in a transaction, batches may stay in the queue, so a flush would not end.
+        eventually(lambda: not producer.flush(0) or (kind == "transactional" and has_failed()))
+    if kind == "transactional":
+        if has_failed() or len(reports) < 8:
+            return pipeline(cluster, topic, kind)  # a new instance aborts the transaction, and repeats it
+        producer.commit_transaction(WAIT_S)
     return [value for error, value in reports if error is None]
 
 
@@ -121,6 +111,17 @@ def test_no_injected_error_loses_doubles_or_reorders_records(cluster, kind):
             attempts.append(pool.submit(attempt, name, errors, random.Random(name)))
     for one in attempts:
         one.result()
+
+
+def test_a_transaction_commits_after_a_retriable_error_for_its_first_batch(cluster, leader, topic):
+    producer = confluent_kafka.Producer({**cluster.client_config(), "transactional.id": topic, "batch.num.messages": 1})
+    producer.init_transactions(WAIT_S)
+    producer.begin_transaction()
+    cluster.fail(api="Produce", error="NOT_ENOUGH_REPLICAS")
+    for value in "abcd":
+        producer.produce(topic, value)
+    producer.commit_transaction(WAIT_S)
+    assert leader.stable_values(topic) == [b"a", b"b", b"c", b"d"]
 
 
 def test_no_batch_overtakes_one_that_was_refused_for_too_few_replicas(cluster, leader, topic):

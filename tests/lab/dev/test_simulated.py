@@ -38,6 +38,18 @@ def test_typed_orders() -> None:
 
 
 @pytest.mark.slow
+def test_strict_brokers_with_the_variables_of_a_container() -> None:
+    variables = ("--broker-config=KAFKA_NODE_ID=1", "--broker-config=KAFKA_LOG_RETENTION_HOURS=1")
+    with running("--simulated=1", "--strict", *variables) as dev, Wire(dev.address) as wire:
+        assert "a container and its listeners: KAFKA_NODE_ID" in dev.printed
+        assert [wire.metadata("t", creates=True).topics[0].error_code for _ in range(2)] == [3, 0]
+        dev.type("fail all api=Produce error=POLICY_VIOLATION topic=t delay=0.01", "topic=t delay=0.01")
+        assert [wire.produce("t", encoded(b"from 2023")) for _ in range(2)] == [(44, -1), (0, 0)]
+        dev.type("clean logs", "the logs were cleaned")
+        assert wire.list_offset("t", -2).offset == 1
+
+
+@pytest.mark.slow
 def test_kept_topics_return_empty(tmp_path: Path) -> None:
     for is_first in (True, False):
         with running("--simulated=1", f"--data={tmp_path}") as dev, Wire(dev.address) as wire:
@@ -94,6 +106,7 @@ def test_clients_of_a_secure_cluster_log_in_and_the_controller_knows_who_they_ar
         ("--simulated 3 --brokers 3", "together with --brokers"),
         ("--simulated 3 --broker-config num.partition=3", "did you mean num.partitions?"),
         ("--simulated 3 --broker-config num.io.threads=3", "auto.create.topics.enable, "),
+        ("--strict", "--strict needs --simulated"),
         ("--simulated 3 --broker-config KAFKA_LOG_RETENTION_MS=3", "remove it or set it to -1"),
         ("--topic orders", "--topic needs brokers"),
         ("--broker-port 9092", "--broker-port needs brokers"),

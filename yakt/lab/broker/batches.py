@@ -1,7 +1,7 @@
-"""The record batches of clients (magic 2). They are checked and given their offsets, and never packed anew. Pure."""
+"""The record batches of clients (magic 2). They are checked and given offsets; only compaction repacks them. Pure."""
 
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -11,10 +11,11 @@ import google_crc32c
 from yakt.batch import HEAD_SIZE
 from yakt.errors import CodecError
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.compression import ZSTD, unpack
+from yakt.lab.broker.compression import ZSTD, pack, unpack
 from yakt.lab.broker.errors import RequestError
-from yakt.metadata.config_keys import RECORD_SIZE_MAX
-from yakt.wire.varint import encode_varint, read_varint, read_varlong
+from yakt.lab.broker.records import Record, read_records
+from yakt.metadata.config_keys import LONG_MAX, RECORD_SIZE_MAX
+from yakt.wire.varint import encode_varint, read_varint
 
 NO_PRODUCER = NO_TIMESTAMP = -1
 SEQUENCES = 2**31
@@ -25,7 +26,7 @@ _PLACE = struct.Struct(">qii")
 """The start of the header: base offset, length and leader epoch. The checksum does not cover it."""
 _LENGTH_END = 12
 _MAGIC_AT, _ATTRIBUTES_AT = 16, 21
-_COMPRESSION, _APPEND_TIME, _TRANSACTIONAL, _CONTROL = 0x07, 0x08, 0x10, 0x20
+_COMPRESSION, _APPEND_TIME, _TRANSACTIONAL, _CONTROL, _DELETE_HORIZON = 0x07, 0x08, 0x10, 0x20, 0x40
 """Bits of the attributes."""
 
 
@@ -55,6 +56,7 @@ class ProducedBatch:
 
     data: bytes = attrs.field(repr=False)
     count: int
+    """The number of offsets. After compaction, `record_count` may be lower."""
     attributes: int
     first_timestamp: int
     max_timestamp: int
@@ -77,6 +79,15 @@ class ProducedBatch:
     def is_transactional(self) -> bool:
         return bool(self.attributes & _TRANSACTIONAL)
 
+    @property
+    def record_count(self) -> int:
+        return int.from_bytes(self.data[_HEADER.size - 4 : _HEADER.size])
+
+    @property
+    def delete_horizon_ms(self) -> int | None:
+        """From when on compaction may remove the batch's tombstones or its marker, if that is decided (KIP-534)."""
+        return self.first_timestamp if self.attributes & _DELETE_HORIZON else None
+
     def placed(self, base_offset: int, leader_epoch: int) -> "ProducedBatch":
         """The batch as a leader appends it."""
         place = _PLACE.pack(base_offset, len(self.data) - _LENGTH_END, leader_epoch)
@@ -88,28 +99,52 @@ class ProducedBatch:
 
         Records that cannot be unpacked or are malformed count as one, with a key and the batch's largest timestamp.
         """
-        offset, position, data = self.base_offset, 0, unpack(self.codec, self.data[_HEADER.size :])
+        offset = self.base_offset
         try:
-            while data is not None and offset < self.end_offset:
-                size, position = read_varint(data, position)
-                if size < 1:
-                    break
-                delta, at = read_varlong(data, position + 1)
-                key_size, _ = read_varint(data, read_varint(data, at)[1])
-                timestamp = self.max_timestamp if self.attributes & _APPEND_TIME else self.first_timestamp + delta
-                yield offset, timestamp, key_size >= 0
-                offset, position = offset + 1, position + size
+            for record in self.read():
+                offset = self.base_offset + record.offset_delta + 1
+                yield offset - 1, self._timestamp(record), record.key is not None
         except CodecError:
-            pass
-        if offset < self.end_offset:
-            yield offset, self.max_timestamp, True
+            if offset < self.end_offset:
+                yield offset, self.max_timestamp, True
+
+    def read(self) -> Iterator[Record]:
+        """The records. Raises CodecError at the first one that is malformed, or is beyond the limit of `unpack`."""
+        count = self.record_count
+        records = read_records(unpack(self.codec, self.data[_HEADER.size :]) or b"", count)
+        for index, record in enumerate(records):
+            if count == self.count and record.offset_delta != index:  # Kafka renumbers these when it receives them
+                tail = encode_varint(index) + record.tail[read_varint(record.tail, 0)[1] :]
+                record = record._replace(offset_delta=index, tail=tail)
+            if not 0 <= record.offset_delta < self.count:
+                raise CodecError("a record outside its batch")
+            yield record
+
+    def with_records(self, records: Sequence[Record], delete_horizon_ms: int | None = None) -> "ProducedBatch":
+        """The batch with only these of its records, at the same offsets. Raises CodecError for absurd timestamps."""
+        if records:
+            batch = attrs.evolve(self, max_timestamp=max(map(self._timestamp, records)))
+        else:
+            attributes = self.attributes & ~(_COMPRESSION | _DELETE_HORIZON)
+            batch = attrs.evolve(self, attributes=attributes, first_timestamp=NO_TIMESTAMP)
+        if abs(batch.max_timestamp) > LONG_MAX:
+            raise CodecError("a timestamp over 64 bits")
+        if delete_horizon_ms is not None:
+            batch = attrs.evolve(
+                batch, attributes=batch.attributes | _DELETE_HORIZON, first_timestamp=delete_horizon_ms
+            )
+        data = b"".join(record.encode(self.first_timestamp - batch.first_timestamp) for record in records)
+        return _sealed(batch, pack(batch.codec, data), len(records)).placed(self.base_offset, self.leader_epoch)
+
+    def _timestamp(self, record: Record) -> int:
+        return self.max_timestamp if self.attributes & _APPEND_TIME else self.first_timestamp + record.timestamp_delta
 
 
-def _sealed(batch: ProducedBatch, records: bytes) -> ProducedBatch:
+def _sealed(batch: ProducedBatch, records: bytes, record_count: int) -> ProducedBatch:
     """The batch with these records, and with a header and a checksum that are made from its fields."""
     times = batch.first_timestamp, batch.max_timestamp
     producer = batch.producer_id, batch.producer_epoch, batch.first_sequence
-    fields = batch.attributes, batch.count - 1, *times, *producer, batch.count
+    fields = batch.attributes, batch.count - 1, *times, *producer, record_count
     body = _HEADER.pack(0, 0, 0, 0, 0, *fields)[HEAD_SIZE:] + records
     head = _HEADER.pack(0, HEAD_SIZE - _LENGTH_END + len(body), -1, 2, google_crc32c.value(body), *fields)
     return attrs.evolve(batch, data=head[:HEAD_SIZE] + body)
@@ -120,7 +155,7 @@ def marker_batch(producer_id: int, epoch: int, marker: Marker, now_ms: int) -> P
     key, value = struct.pack(">hh", 0, marker.is_commit), struct.pack(">hi", 0, marker.coordinator_epoch)
     record = bytes(3) + encode_varint(len(key)) + key + encode_varint(len(value)) + value + bytes(1)
     batch = ProducedBatch(b"", 1, _TRANSACTIONAL | _CONTROL, now_ms, now_ms, producer_id, epoch, -1, marker=marker)
-    return _sealed(batch, encode_varint(len(record)) + record)
+    return _sealed(batch, encode_varint(len(record)) + record, 1)
 
 
 def is_transactional(data: bytes) -> bool:
@@ -152,7 +187,7 @@ def admit(data: bytes, rules: TopicRules, now_ms: int) -> ProducedBatch:
         raise RequestError(ErrorCode.RECORD_LIST_TOO_LARGE, why)
     if rules.has_append_time:
         stamped = attrs.evolve(batch, attributes=batch.attributes | _APPEND_TIME, max_timestamp=now_ms)
-        return _sealed(stamped, data[_HEADER.size :])
+        return _sealed(stamped, data[_HEADER.size :], batch.count)
     return batch
 
 

@@ -16,6 +16,7 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.request_context import Caller, RequestContext
 from yakt.lab.broker.access import Access, ConnectedClient
 from yakt.lab.broker.batches import ProducedBatch
+from yakt.lab.broker.cleaner import Cleaner
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.controller import Controller
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, Coordinators, StoredGroup, hash_of
@@ -58,6 +59,7 @@ class Shared:
     coordinators: Coordinators = attrs.Factory(Coordinators)
     first_sequences: FirstSequences = attrs.Factory(FirstSequences)
     transactions: Transactions = attrs.field(init=False)
+    cleaner: Cleaner = attrs.field(init=False)
     addresses: dict[BrokerListener, dict[int, Address]] = attrs.Factory(dict)
     """For each listener, the address that each broker advertises."""
     producer_ids: deque[int] = attrs.Factory(deque)
@@ -68,6 +70,7 @@ class Shared:
     def __attrs_post_init__(self) -> None:
         check_ms = self.config.number("transaction.abort.timed.out.transaction.cleanup.interval.ms")
         self.transactions = Transactions(self.replicas.partitions, self.take_marker, wall_ms, check_ms / 1000)
+        self.cleaner = Cleaner(self.replicas, self.config, wall_ms, self.report_once)
 
     def take_marker(self, partition: Partition, batch: ProducedBatch) -> None:
         """A marker has become final. One in `__consumer_offsets` decides about the offsets in its transaction."""
@@ -76,22 +79,15 @@ class Shared:
                 partition.row.partition, batch.producer_id, is_commit=batch.marker.is_commit
             )
 
-    def make_room(self) -> None:
-        """Delete the oldest records if there are too many."""
-        memory = self.replicas.memory
-        if memory.make_room():
-            size = f"{memory.limit / 2**20:g} MiB"
-            self.report_once(f"the records have filled their {size} of memory; from now on the oldest are deleted")
-
     def partitions_of(self, name: str) -> list[Partition]:
         """The partitions of a topic in order; none if it does not exist."""
         topic = self.controller.image.topics.get(name)
         return [] if topic is None else [self.replicas.partitions[topic.id, one] for one in range(topic.partitions)]
 
-    def report_once(self, line: str) -> None:
-        """Print a line unless it was printed before. It must be one of a fixed number of texts."""
-        if line not in self._reported:
-            self._reported.add(line)
+    def report_once(self, line: str, kind: str = "") -> None:
+        """Print a line unless it, or one of its kind, was printed before. There must be a fixed number of those."""
+        if (kind or line) not in self._reported:
+            self._reported.add(kind or line)
             self.report(line)
 
     def viewer(self, client: ConnectedClient) -> Viewer:

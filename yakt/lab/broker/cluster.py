@@ -23,7 +23,7 @@ from yakt.lab.broker import dispatch
 from yakt.lab.broker.access import Access
 from yakt.lab.broker.apis import FEATURES
 from yakt.lab.broker.authorizer import BROKERS_PRINCIPAL, NOT_ENFORCED
-from yakt.lab.broker.call import Shared
+from yakt.lab.broker.call import CONTROLLER_S, Shared
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.consumer_group import Topic
 from yakt.lab.broker.controller import ANONYMOUS, Controller
@@ -104,7 +104,7 @@ class SimulatedBrokers:
         addresses = [node.kafka.advertised for node in nodes if node.kafka is not None]
         principal = ANONYMOUS if layout.config.access_rules is None else BROKERS_PRINCIPAL
         self.controller = Controller(addresses, None if user is None else find_tls(), user, principal)
-        self._replicas = Replicas(set(ids), layout.memory, layout.config.given)
+        self._replicas = Replicas(set(ids), layout.memory, layout.config.topic_defaults)
         self._shared = Shared(
             cluster_id=nodes[0].cluster.id,
             config=layout.config,
@@ -162,6 +162,12 @@ class SimulatedBrokers:
         """
         for task in (self._heartbeats.run, self._keep_isrs, self._keep_deadlines, return_free_memory):
             self._nursery.start_soon(task)
+        self._nursery.start_soon(self._shared.cleaner.run_retention)
+        self._nursery.start_soon(self._shared.cleaner.run_compaction)
+        if ignored := self.layout.config.ignored:
+            self._shared.report(
+                f"ignored, because they only set up a container and its listeners: {', '.join(ignored)}"
+            )
         self._nursery.start_soon(self.controller.follow, self._take_changes)
         if is_new:
             levels = {name: SUPPORTED[name].most for name in (METADATA_VERSION, ELR_VERSION)} | FEATURES
@@ -207,6 +213,12 @@ class SimulatedBrokers:
         for broker in brokers:
             broker.session.obey(order, _now(), self.image.end_offset)
         self._take_sessions(brokers)
+
+    async def clean_logs(self) -> None:
+        """Roll all segments, and run retention and compaction once, with the latest configs if a controller is up."""
+        with trio.move_on_after(CONTROLLER_S):
+            await self.controller.catch_up()
+        await self._shared.cleaner.clean_logs()
 
     async def wait_visible(self, order: Order) -> None:
         """Wait until clients can see all effects of a command. Dead brokers are fenced before their sessions expire."""

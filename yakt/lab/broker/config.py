@@ -5,20 +5,36 @@ import re
 from collections.abc import Mapping
 
 from yakt.lab.broker import authorizer
+from yakt.lab.broker.container_variables import LISTENER_SETTINGS, is_wiring, setting_name
 from yakt.lab.broker.limits import MECHANISMS
-from yakt.metadata.config_keys import INT_MAX, TOPIC_KEYS, Check, split_list
+from yakt.metadata.config_keys import INT_MAX, LONG_MAX, TOPIC_KEYS, Check, split_list
 
+RETENTION_INTERVAL = "log.retention.check.interval.ms"
+COMPACTION_INTERVAL = "log.cleaner.backoff.ms"
 TOPIC_DEFAULTS = {
+    "log.cleaner.delete.retention.ms": "delete.retention.ms",
+    "log.cleaner.max.compaction.lag.ms": "max.compaction.lag.ms",
+    "log.cleaner.min.cleanable.ratio": "min.cleanable.dirty.ratio",
+    "log.cleaner.min.compaction.lag.ms": "min.compaction.lag.ms",
     "log.cleanup.policy": "cleanup.policy",
     "log.message.timestamp.after.max.ms": "message.timestamp.after.max.ms",
     "log.message.timestamp.before.max.ms": "message.timestamp.before.max.ms",
     "log.message.timestamp.type": "message.timestamp.type",
+    "log.retention.bytes": "retention.bytes",
+    "log.retention.ms": "retention.ms",
+    "log.roll.ms": "segment.ms",
     "log.segment.bytes": "segment.bytes",
     "max.decompressed.message.bytes": "max.decompressed.message.bytes",
     "message.max.bytes": "max.message.bytes",
     "unclean.leader.election.enable": "unclean.leader.election.enable",
 }
 """Broker settings that provide the default of a topic config, with the name of that config."""
+_OTHER_UNITS = {
+    "log.retention.minutes": ("log.retention.ms", 60_000),
+    "log.retention.hours": ("log.retention.ms", 3_600_000),
+    "log.roll.hours": ("log.roll.ms", 3_600_000),
+}
+"""Settings that stand in for one in milliseconds, in order of precedence."""
 _BOUNDED = ("group.consumer.{}session.timeout.ms", "group.consumer.{}heartbeat.interval.ms")
 """Settings that have a `min.` and a `max.` form."""
 
@@ -64,6 +80,13 @@ SETTINGS: Mapping[str, tuple[object, Check]] = {
     "group.max.session.timeout.ms": (1_800_000, _number(1)),
     "group.max.size": (2000, _number(1)),
     "group.min.session.timeout.ms": (6000, _number(0)),
+    COMPACTION_INTERVAL: (15_000, _number(0, LONG_MAX)),
+    "log.cleaner.enable": ("true", _BOOLEAN),
+    "log.initial.task.delay.ms": (30_000, _number(0, LONG_MAX)),
+    RETENTION_INTERVAL: (300_000, _number(1, LONG_MAX)),
+    "log.retention.hours": (168, _number(-1)),
+    "log.retention.minutes": (None, _number(-1)),
+    "log.roll.hours": (168, _number(1)),
     "min.insync.replicas": (1, _REPLICAS),
     "num.partitions": (1, _PARTITIONS),
     "offset.metadata.max.bytes": (4096, _number(0)),
@@ -81,78 +104,61 @@ SETTINGS: Mapping[str, tuple[object, Check]] = {
 """The default and the rule of each setting that has an effect."""
 
 _FOREVER = ("-1", str(2**63 - 1))
-_NO_RETENTION = "have no retention"
+_NO_RETENTION = {
+    "log.retention.bytes": _FOREVER,
+    "log.retention.hours": ("-1", str(INT_MAX)),
+    "log.retention.minutes": ("-1", str(INT_MAX)),
+    "log.retention.ms": _FOREVER,
+}
+"""The only values that these settings may have while retention is off."""
 FIXED_SETTINGS: Mapping[str, tuple[tuple[str, ...], str]] = {
     "compression.type": (("producer",), "store each batch as its producer compressed it"),
     "controlled.shutdown.enable": (("true",), "always stop with a controlled shutdown"),
     "group.share.enable": (("false",), "have no share groups"),
-    "log.cleaner.enable": (("false",), "do not compact logs"),
     "log.flush.interval.messages": (_FOREVER[1:], "keep records in memory"),
     "log.flush.interval.ms": (_FOREVER[1:], "keep records in memory"),
-    "log.retention.bytes": (_FOREVER, _NO_RETENTION),
-    "log.retention.hours": (("-1", str(INT_MAX)), _NO_RETENTION),
-    "log.retention.minutes": (("-1", str(INT_MAX)), _NO_RETENTION),
-    "log.retention.ms": (_FOREVER, _NO_RETENTION),
     "remote.log.storage.system.enable": (("false",), "have no tiered storage"),
     "transaction.partition.verification.enable": (("true",), "always verify transactional writes"),
 }
 """Settings that are accepted only with a value that describes what the brokers do anyway: those values, and why."""
-_LISTENER_SETTINGS = (
-    "listeners",
-    "advertised.listeners",
-    "listener.security.protocol.map",
-    "inter.broker.listener.name",
-)
 
 
-def setting_name(key: str) -> str:
-    """Kafka's name for a key, which may be the variable of a container image, such as KAFKA_NUM_PARTITIONS."""
-    found = re.fullmatch(r"KAFKA_(?:CFG_)?([A-Z0-9_]+)", key)
-    if found is None:
-        return key
-    return re.sub(r"_{1,3}", lambda match: "._-"[len(match[0]) - 1], found[1].lower())  # as in Apache's image
-
-
-def _check_setting(name: str, value: str) -> None:
-    """Raise ValueError unless simulated brokers have this setting, and can behave as this value says."""
-    if name in FIXED_SETTINGS:
-        values, why = FIXED_SETTINGS[name]
-        if value.lower() not in values:
-            raise ValueError(
-                f"{name}={value} would have no effect, because simulated brokers {why}; "
-                f"remove it or set it to {values[0]}"
-            )
-    elif name in _LISTENER_SETTINGS:
-        raise ValueError(
-            f"simulated brokers have no setting {name}; choose their listeners with security_protocol=, port= and "
-            "advertise=, or in yakt dev with --security-protocol, --broker-port and --advertise"
+def _describe_unknown(keys: list[str]) -> str:
+    shown = []
+    for key in keys:
+        name = setting_name(key)
+        near = difflib.get_close_matches(name, [*SETTINGS, *FIXED_SETTINGS], 1, 0.8 if len(keys) == 1 else 0.95)
+        notes = [key] if key != name else []
+        notes += [f"did you mean {one}?" for one in near]
+        shown.append(f"{name} ({'; '.join(notes)})" if notes else name)
+    advice = "docs/testing.md lists those that they have, such as num.partitions"
+    if any(setting_name(key) in LISTENER_SETTINGS for key in keys):
+        advice = (
+            "choose their listeners with security_protocol=, port= and advertise=, or in yakt dev with "
+            "--security-protocol, --broker-port and --advertise"
         )
-    elif name not in SETTINGS:
-        near = difflib.get_close_matches(name, [*SETTINGS, *FIXED_SETTINGS], 1, 0.8)
-        guess = f" (did you mean {near[0]}?)" if near else ""
-        raise ValueError(f"simulated brokers have no setting {name}{guess}; they have {', '.join(sorted(SETTINGS))}")
-    elif wrong := SETTINGS[name][1](value):
-        raise ValueError(f"{name}={value} is not valid: {wrong}")
+    return f"simulated brokers have no setting {', '.join(shown)}; remove {'them' if keys[1:] else 'it'}; {advice}"
 
 
 class BrokerConfig:
-    """The settings of all brokers of a cluster. Raises ValueError for one that is invalid or would have no effect."""
+    """The settings of all brokers of a cluster. One ValueError names all that are invalid or would have no effect."""
 
-    def __init__(self, given: Mapping[str, object], brokers: int, *protocols: str) -> None:
+    def __init__(self, given: Mapping[str, object], brokers: int, *protocols: str, is_strict: bool = False) -> None:
         """`protocols` are those of the brokers' listeners; the default is PLAINTEXT."""
-        given = {setting_name(str(key)): value for key, value in given.items()}
-        listed = ", ".join(protocols or ["PLAINTEXT"])
-        self.given = {
-            name: _text(value, ";" if name == authorizer.SUPER_USERS else ",") for name, value in given.items()
-        }
-        for name, value in self.given.items():
-            _check_setting(name, value)
-            if name.endswith("replication.factor") and int(value) > brokers:
-                raise ValueError(f"{name}={value} needs that many brokers, but the cluster has {brokers}")
-            if (name[:5] == "sasl." and "SASL" not in listed) or (name[:4] == "ssl." and "SSL" not in protocols):
-                needed = "SSL" if name[:4] == "ssl." else "SASL_PLAINTEXT or SASL_SSL"
-                raise ValueError(f"{name} would do nothing with the security protocol {listed}; add {needed}")
-        self.values = {name: str(default) for name, (default, _) in SETTINGS.items()}
+        self.given: dict[str, str] = {}
+        self.ignored: dict[str, str] = {}
+        """The variables that only set up a container."""
+        unknown = self._sort({str(key): value for key, value in given.items()})
+        self.is_strict = is_strict
+        self.has_cleaner = self.given.get("log.cleaner.enable", "").lower() != "false"
+        self.has_retention = is_strict or RETENTION_INTERVAL in self.given
+        self.has_compaction = self.has_cleaner and (is_strict or COMPACTION_INTERVAL in self.given)
+        """Like `has_retention`, whether the job runs without being asked to."""
+        problems = [_describe_unknown(unknown)] if unknown else []
+        problems += filter(None, (self._problem(name, brokers, protocols) for name in self.given))
+        if problems:
+            raise ValueError("\n".join(problems))
+        self.values = {name: str(default) for name, (default, _) in SETTINGS.items() if default is not None}
         for name in SETTINGS:
             if name.endswith(("replication.factor", "min.isr")):
                 self.values[name] = str(min(self.number(name), brokers))
@@ -161,9 +167,55 @@ class BrokerConfig:
         """Who may do what. None without an authorizer."""
         self._check_order("group.min.session.timeout.ms", "group.max.session.timeout.ms")
         self._check_order("group.consumer.heartbeat.interval.ms", "group.consumer.session.timeout.ms")
+        self._check_order("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms")
         for form in _BOUNDED:
             self._check_order(form.format("min."), form.format(""))
             self._check_order(form.format(""), form.format("max."))
+
+    def _sort(self, given: Mapping[str, object]) -> list[str]:
+        """Put each setting into `given` or `ignored`, and return the keys that belong in neither."""
+        unknown = []
+        for key, value in given.items():
+            name = setting_name(key)
+            text = _text(value, ";" if name == authorizer.SUPER_USERS else ",")
+            is_accurate = name in FIXED_SETTINGS and text.lower() in FIXED_SETTINGS[name][0]
+            if is_wiring(key, text) and not is_accurate:
+                self.ignored[key] = text
+            elif name in SETTINGS or name in FIXED_SETTINGS:
+                self.given[name] = text
+            else:
+                unknown.append(key)
+        return unknown
+
+    def _problem(self, name: str, brokers: int, protocols: tuple[str, ...]) -> str | None:
+        """Why the brokers cannot behave as a given setting says, if they cannot."""
+        value = self.given[name]
+        no_effect = f"{name}={value} would have no effect"
+        if name in FIXED_SETTINGS:
+            values, why = FIXED_SETTINGS[name]
+            if value.lower() in values:
+                return None
+            return f"{no_effect}, because simulated brokers {why}; remove it or set it to {values[0]}"
+        if wrong := SETTINGS[name][1](value):
+            return f"{name}={value} is not valid: {wrong}"
+        if name in _NO_RETENTION and value not in _NO_RETENTION[name] and not self.has_retention:
+            return f"{no_effect}; add strict=True (--strict), remove it or set it to -1"
+        if name.endswith("replication.factor") and int(value) > brokers:
+            return f"{name}={value} needs that many brokers, but the cluster has {brokers}"
+        listed = ", ".join(protocols or ["PLAINTEXT"])
+        if (name[:5] == "sasl." and "SASL" not in listed) or (name[:4] == "ssl." and "SSL" not in protocols):
+            needed = "SSL" if name[:4] == "ssl." else "SASL_PLAINTEXT or SASL_SSL"
+            return f"{name} would do nothing with the security protocol {listed}; add {needed}"
+        return None
+
+    @property
+    def topic_defaults(self) -> dict[str, str]:
+        """The given settings, with times in hours or minutes also under the names from which topics take defaults."""
+        settings = dict(self.given)
+        for name, (name_in_ms, unit_ms) in _OTHER_UNITS.items():
+            if name in self.given:
+                settings.setdefault(name_in_ms, str(max(self.number(name) * unit_ms, -1)))
+        return settings
 
     def number(self, name: str) -> int:
         return int(self.values[name])

@@ -25,7 +25,7 @@ def _types_of(keys: Mapping[str, ConfigKey]) -> dict[str, ConfigType]:
 _NOT_DERIVED = {
     ConfigType.STRING: "broker.rack inter.broker.listener.name",
     ConfigType.INT: "broker.id node.id log.retention.hours log.retention.minutes",
-    ConfigType.LONG: "replica.lag.time.max.ms",
+    ConfigType.LONG: "log.initial.task.delay.ms log.retention.check.interval.ms replica.lag.time.max.ms",
     ConfigType.SHORT: "offsets.topic.replication.factor transaction.state.log.replication.factor",
     ConfigType.LIST: "advertised.listeners group.consumer.assignors listeners log.dirs process.roles",
     ConfigType.CLASS: "principal.builder.class ssl.engine.factory.class",

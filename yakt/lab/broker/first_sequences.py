@@ -13,7 +13,7 @@ Two kinds of producers have a good reason to start above 0, and Kafka accepts bo
 """
 
 from collections import OrderedDict
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker.batches import NO_PRODUCER, SEQUENCES, ProducedBatch
@@ -36,42 +36,61 @@ FINAL_ERRORS = (
 TopicPartition: TypeAlias = tuple[str, int]
 
 
+class _Start(NamedTuple):
+    """The highest sequence number with which a producer may start, and the error for a higher one."""
+
+    highest: int
+    error: ErrorCode = ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
+_AT_ZERO = _Start(0)
+_ANYWHERE = _Start(SEQUENCES)
+
+
 class FirstSequences:
-    """The highest sequence number with which each producer may start in each partition."""
+    """Where each producer may start in each partition."""
 
     def __init__(self) -> None:
-        self._highest: OrderedDict[tuple[TopicPartition, int, int], int] = OrderedDict()
+        self._starts: OrderedDict[tuple[TopicPartition, int, int], _Start] = OrderedDict()
 
     def check(self, partition: TopicPartition, sent: ProducedBatch, log: Log) -> None:
         """Raise RequestError if the log does not know the producer, and an earlier batch has to come first."""
         if sent.producer_id <= NO_PRODUCER or sent.producer_id in log.producers.known:
             return
-        starts_at_zero = sent.is_transactional or log.end_offset == 0
-        highest = self._get(partition, sent, default=0 if starts_at_zero else SEQUENCES)
-        if sent.first_sequence > highest:
-            why = f"Producer {sent.producer_id} sent sequence number {sent.first_sequence}, but {highest} is the next."
-            raise RequestError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, why)
+        start = self._get(partition, sent, _AT_ZERO if sent.is_transactional or log.end_offset == 0 else _ANYWHERE)
+        if sent.first_sequence > start.highest:
+            who = f"Producer {sent.producer_id}"
+            raise RequestError(start.error, f"{who} sent sequence number {sent.first_sequence} before {start.highest}.")
 
     def note_appended(self, partition: TopicPartition, sent: ProducedBatch) -> None:
         """The log knows the producer now. If the log is lost, the producer may continue anywhere."""
-        self._set(partition, sent, SEQUENCES)
+        self._set(partition, sent, _ANYWHERE)
 
-    def note_refused(self, partition: TopicPartition, sent: ProducedBatch, code: ErrorCode) -> None:
+    def note_refused(
+        self, partition: TopicPartition, sent: ProducedBatch, code: ErrorCode, *, is_injected: bool
+    ) -> None:
         """Hold back the batches after this one, unless its producer is going to give it up."""
-        if sent.first_sequence > self._get(partition, sent, default=SEQUENCES):
+        if sent.first_sequence > self._get(partition, sent, _ANYWHERE).highest:
             return  # an earlier batch is still missing
         # Java's producer splits a batch that is too large, and sends the parts with the same sequence numbers.
-        is_final = code in FINAL_ERRORS or (code is ErrorCode.MESSAGE_TOO_LARGE and sent.count == 1)
-        self._set(partition, sent, sent.first_sequence + (sent.count if is_final else 0))
+        if code in FINAL_ERRORS or (code is ErrorCode.MESSAGE_TOO_LARGE and sent.count == 1):
+            start = _Start(sent.first_sequence + sent.count)
+        elif is_injected and sent.is_transactional:
+            # A real cause would hit the following batches too. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka give
+            # up the transaction, even after an error that it retries.
+            start = _Start(sent.first_sequence, code)
+        else:
+            start = _Start(sent.first_sequence)
+        self._set(partition, sent, start)
 
-    def _get(self, partition: TopicPartition, sent: ProducedBatch, default: int) -> int:
-        return self._highest.get((partition, sent.producer_id, sent.producer_epoch), default)
+    def _get(self, partition: TopicPartition, sent: ProducedBatch, default: _Start) -> _Start:
+        return self._starts.get((partition, sent.producer_id, sent.producer_epoch), default)
 
-    def _set(self, partition: TopicPartition, sent: ProducedBatch, highest: int) -> None:
+    def _set(self, partition: TopicPartition, sent: ProducedBatch, start: _Start) -> None:
         if sent.producer_id <= NO_PRODUCER:
             return
         key = partition, sent.producer_id, sent.producer_epoch
-        self._highest[key] = highest
-        self._highest.move_to_end(key)
-        if len(self._highest) > ENTRIES_MAX:
-            self._highest.popitem(last=False)
+        self._starts[key] = start
+        self._starts.move_to_end(key)
+        if len(self._starts) > ENTRIES_MAX:
+            self._starts.popitem(last=False)

@@ -45,6 +45,7 @@ fail WHO api=Produce error=NOT_ENOUGH_REPLICAS count=2
             the next two such requests have no effect and get this error; with error=disconnect
             they are carried out, and the connection closes instead of an answer; count=0 ends it;
             topic=NAME fails only that topic; delay=SECONDS answers late, with or without an error
+clean logs  rolls all segments, and runs retention and compaction once
 
 WHO is one or more of: an id (11), a range (11-13), all, rack=r2, any=2 (two random ones).
 With for=SECONDS after it, the order ends after that time."""

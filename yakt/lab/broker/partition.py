@@ -12,6 +12,7 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker.batches import ProducedBatch
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.log import Log, RecordMemory
+from yakt.lab.broker.segments import KEEP_ALL
 from yakt.metadata.rows import RECOVERED, PartitionRow
 
 
@@ -42,6 +43,7 @@ class Partition:
     def __init__(self, row: PartitionRow, min_isr: int, brokers: BrokerStates, memory: RecordMemory) -> None:
         self.row = row
         self.logs: dict[int, Log] = {}
+        self.policy = KEEP_ALL
         self.watchers: set[Callable[[], None]] = set()
         self._brokers = brokers
         self._memory = memory
@@ -108,12 +110,12 @@ class Partition:
 
     # --- records
 
-    def append(self, sent: ProducedBatch, *, needs_isr: bool) -> ProducedBatch:
+    def append(self, sent: ProducedBatch, *, needs_isr: bool, now_ms: int = 0) -> ProducedBatch:
         """Append at the leader; see `Log.append`. `needs_isr` stands for acks=all. Raises RequestError."""
         if needs_isr and not self.has_enough_replicas:
             why = f"The ISR of {self.row.name} is {list(self.row.isr)}, but min.insync.replicas is {self._min_isr}."
             raise RequestError(ErrorCode.NOT_ENOUGH_REPLICAS, why)
-        batch = self.log.append(sent)
+        batch = self.log.append(sent, self.policy, now_ms)
         self._replicate()
         return batch
 
@@ -128,6 +130,19 @@ class Partition:
     def delete_records(self, offset: int) -> None:
         """Remove the records below an offset, which is at most the high watermark."""
         self.log.trim(offset)
+        self._replicate()
+
+    def independent_logs(self, *, with_stopped: bool = False) -> list[Log]:
+        """The logs that do not copy from a leader now, and so have to be cleaned one by one."""
+        found = []
+        for broker_id, log in self.logs.items():
+            follows = self.is_served and broker_id != self.row.leader and self._brokers.copies(broker_id)
+            if not follows and (with_stopped or broker_id in self._brokers.running):
+                found.append(log)
+        return found
+
+    def take_cleaning(self) -> None:
+        """Retention or compaction has changed one of `independent_logs`: let followers and waiting fetches see that."""
         self._replicate()
 
     def _replicate(self) -> None:

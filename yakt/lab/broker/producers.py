@@ -4,7 +4,7 @@ This outlives the records: a producer whose batches were deleted still cannot wr
 """
 
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import takewhile
 from operator import attrgetter
 from typing import NamedTuple
@@ -109,6 +109,10 @@ class Producers:
     def trim(self, start_offset: int) -> None:
         """Forget the transactions of which nothing is left in a log that begins here."""
         del self._ended[: bisect_left(self._ended, start_offset, key=_MARKER_OFFSET)]
+
+    def forget_markers(self, offsets: Collection[int]) -> None:
+        """Compaction has removed these markers. A consumer that waited for one would skip later transactions too."""
+        self._ended = [one for one in self._ended if one.marker_offset not in offsets]
 
     def is_in_transaction(self, sent: ProducedBatch) -> bool:
         """Whether the producer of this batch has an open transaction here, in the same epoch."""

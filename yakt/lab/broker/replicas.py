@@ -1,6 +1,7 @@
 """All partitions of the cluster, kept in step with the metadata image and with the state of the brokers. Pure."""
 
 from collections.abc import Collection, Iterable, Mapping
+from functools import cache
 
 import msgspec
 
@@ -14,8 +15,9 @@ from yakt.image.state import State
 from yakt.lab.broker.batches import TopicRules
 from yakt.lab.broker.log import RecordMemory
 from yakt.lab.broker.partition import BrokerStates, Partition
+from yakt.lab.broker.segments import CleanupPolicy
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
-from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS, split_list
+from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS, parse_double, split_list
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionKey
 
@@ -34,6 +36,7 @@ class Replicas:
 
     def update(self, image: State, keys: Iterable[PartitionKey]) -> None:
         """Look at these partitions again: they, their configs or their brokers have changed."""
+        policy_of = cache(lambda broker_id, topic: self._policy(image, broker_id, topic))
         for key in keys:
             row, partition = image.partitions.get(key), self.partitions.get(key)
             if row is None or row.is_deleted:
@@ -45,6 +48,7 @@ class Replicas:
                 partition = self.partitions[key] = Partition(row, min_isr, self.brokers, self.memory)
             else:
                 partition.update(row, min_isr)
+            partition.policy = policy_of(row.leader, row.topic)
             if (isr := partition.wanted_isr()) is None:
                 self.isr_changes.pop(partition, None)
             else:
@@ -84,4 +88,21 @@ class Replicas:
             before_max_ms=int(value("message.timestamp.before.max.ms")),
             after_max_ms=int(value("message.timestamp.after.max.ms")),
             record_size_max=int(value("max.decompressed.message.bytes")),
+        )
+
+    def _policy(self, image: State, broker_id: int, topic: str) -> CleanupPolicy:
+        def value(key: str) -> str:
+            return self.config(image, broker_id, topic, key).value.strip(JAVA_BLANKS)
+
+        cleanup = split_list(value("cleanup.policy"))
+        return CleanupPolicy(
+            segment_bytes=int(value("segment.bytes")),
+            segment_ms=int(value("segment.ms")),
+            retention_ms=int(value("retention.ms")) if "delete" in cleanup else -1,
+            retention_bytes=int(value("retention.bytes")) if "delete" in cleanup else -1,
+            is_compacted="compact" in cleanup,
+            min_dirty_ratio=parse_double(value("min.cleanable.dirty.ratio")) or 0.0,
+            min_lag_ms=int(value("min.compaction.lag.ms")),
+            max_lag_ms=int(value("max.compaction.lag.ms")),
+            delete_retention_ms=int(value("delete.retention.ms")),
         )

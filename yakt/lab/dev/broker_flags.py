@@ -7,7 +7,8 @@ from pathlib import Path
 
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
-from yakt.lab.broker.config import BrokerConfig, setting_name
+from yakt.lab.broker.config import BrokerConfig
+from yakt.lab.broker.container_variables import is_wiring, setting_name
 from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, check_advertised, memory_size
 from yakt.lab.broker.options import PORT_MAX, check_first_port, checked_protocols, listeners_for
 from yakt.lab.dev.configs import (
@@ -29,8 +30,8 @@ OPEN_PREFIXES = ("allow.everyone.", "delegation.", "listener.", "rlmm.", "rsm.",
 def check_simulated(arguments: argparse.Namespace) -> int:
     """Check the options of simulated brokers, and return the memory for their records in bytes. Raises ConfigError."""
     if arguments.simulated is None:
-        for flag, value in (("simulated-memory", arguments.simulated_memory), ("advertise", arguments.advertise)):
-            if value is not None:
+        for flag in ("simulated-memory", "advertise", "strict"):
+            if getattr(arguments, flag.replace("-", "_")) not in (None, False):
                 raise ConfigError([f"yakt dev: --{flag} needs --simulated, for instance --simulated 3"])
         return MEMORY
     if not 1 <= arguments.simulated <= BROKERS_MAX:
@@ -107,13 +108,15 @@ def read_settings(arguments: argparse.Namespace, protocols: Sequence[str]) -> di
     with _errors_of("--broker-config"):
         for word in arguments.broker_config:
             key, equals, value = word.partition("=")
-            settings[name := setting_name(key)] = value
+            name = key if arguments.simulated and is_wiring(key, value) else setting_name(key)
+            settings[name] = value
             if not equals or not word.isprintable():
                 raise ValueError(f"{word!r} is not KEY=VALUE, such as num.partitions=3")
             if arguments.brokers and name not in HARMLESS_KEYS and not name.startswith(OPEN_PREFIXES):
                 raise ValueError(f"Kafka's brokers have no setting {name}; check its spelling")
         if arguments.simulated:
             settings = enforcing_acls(settings) if arguments.secure else settings
-            return BrokerConfig(settings, arguments.simulated, *protocols).given
+            config = BrokerConfig(settings, arguments.simulated, *protocols, is_strict=arguments.strict)
+            return config.given | config.ignored
         for_nodes = {name: value for name, value in settings.items() if name in CONTROLLER_SETTINGS}
         return settings | BrokerConfig(for_nodes, arguments.brokers).given  # real brokers check the others

@@ -69,6 +69,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "need no Java, keep records in memory, and fail when you tell them to",
     )
     parser.add_argument(
+        "--strict",
+        action="store_true",
+        help="let simulated brokers apply retention and compaction, and refuse the first use of a topic that they "
+        "create automatically, as Kafka does",
+    )
+    parser.add_argument(
         "--simulated-memory",
         metavar="SIZE",
         help="the memory for the records of simulated brokers, beyond which the oldest are deleted "
@@ -171,7 +177,8 @@ def run(arguments: argparse.Namespace) -> int:
         if arguments.simulated:
             node_user = simulated_user(certs) if arguments.secure else None
             access = Access(protocols, arguments.advertise, certificate, node_user)
-            layout = Layout(ports, memory, BrokerConfig(settings, len(ports), *protocols), access)
+            config = BrokerConfig(settings, len(ports), *protocols, is_strict=arguments.strict)
+            layout = Layout(ports, memory, config, access)
             return trio.run(functools.partial(run_with, simulated=layout))
         brokers = [(*place, release) for place, release in zip(ports.items(), releases, strict=True)]
         return trio.run(functools.partial(run_with, brokers=brokers, settings=settings, certificate=certificate))

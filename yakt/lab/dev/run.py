@@ -223,7 +223,7 @@ class DevRun:
     async def _obey(self, text: str) -> None:
         words = text.split()
         is_for_node = len(words) == 2 and words[1] in map(str, self.cluster.nodes) and words[0].lower() in PROCESS_VERBS
-        if self.simulated is not None and not is_for_node and self.simulated.obey(text):
+        if self.simulated is not None and not is_for_node and await self.simulated.obey(text):
             return
         match parse_command(text):
             case ProcessCommand(verb="kill", id=process_id):

@@ -85,8 +85,12 @@ class SimulatedRun:
             lines.append(f"broker {one.id} is {one.state}{reason}, at {at}, in rack {one.rack}")
         return "\n".join(lines)
 
-    def obey(self, text: str) -> bool:
+    async def obey(self, text: str) -> bool:
         """Execute a typed line if it is a command for brokers, and return whether it was. Raises ProcessError."""
+        if text.lower().split() == ["clean", "logs"]:
+            await self.brokers.clean_logs()
+            self.report("the logs were cleaned")
+            return True
         try:
             order = read_order(text, self.brokers.settings, random.random)
             if order is None:

@@ -24,6 +24,12 @@ SETTINGS = {
     "group.consumer.min.session.timeout.ms": "10000",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
 }
+CLEANING = {
+    "log.cleaner.backoff.ms": "100",
+    "log.initial.task.delay.ms": "0",
+    "log.retention.check.interval.ms": "200",
+    "log.retention.ms": "-1",
+}
 
 
 def _configure(config: Config) -> Config:
@@ -44,13 +50,23 @@ def stage(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
     tools, directory = request.getfixturevalue("kafka_tools"), tmp_path_factory.mktemp("real")
     with running_cluster([VERSION] * len(BROKERS), directory, tools, _configure, has_brokers_up=False) as real:
         for broker_id in BROKERS:
-            real.broker(broker_id).more = {**SETTINGS, "group.consumer.assignment.interval.ms": "0"}
+            real.broker(broker_id).more = {**SETTINGS, **CLEANING, "group.consumer.assignment.interval.ms": "0"}
             real.broker(broker_id).log_dirs = 1
         real.start(*BROKERS)
         real.ask(
             "FEATURE SET metadata.version=30 eligible.leader.replicas.version=1 group.version=1 transaction.version=1"
         )
         yield RealStage(real)
+
+
+@pytest.fixture(scope="module")
+def strict(stage: Stage) -> Iterator[Stage]:
+    """The real brokers, or simulated ones with `strict=True`. Both clean their logs several times a second."""
+    if isinstance(stage, RealStage):
+        yield stage
+        return
+    with KafkaCluster(timeout=WAIT_S, config=SETTINGS | CLEANING, strict=True) as cluster:
+        yield SimulatedStage(cluster)
 
 
 @pytest.fixture

@@ -149,7 +149,9 @@ def list_offsets(request: logs.ListOffsetsRequest, call: Call) -> logs.ListOffse
             found = log.start_offset, -1
         elif asked.timestamp == MAX_TIMESTAMP:
             batches = log.between(log.start_offset, end_offset if is_debugging else log.high_watermark)
-            found = log.find_time(max((batch.max_timestamp for batch in batches), default=0), end_offset)
+            found = log.find_time(
+                max((batch.max_timestamp for batch in batches if batch.record_count), default=0), end_offset
+            )
         elif asked.timestamp >= 0:
             found = log.find_time(asked.timestamp, end_offset)
         if found is None or (found[0] >= end_offset and asked.timestamp not in (LATEST, EARLIEST, EARLIEST_LOCAL)):

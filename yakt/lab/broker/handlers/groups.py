@@ -35,6 +35,8 @@ async def find_coordinator(request: wire.FindCoordinatorRequest, call: Call) -> 
     topic = COORDINATING_TOPICS.get(request.key_type)
     resource = GROUP if topic == OFFSETS_TOPIC else TRANSACTIONAL_ID
     keys = request.coordinator_keys if call.version >= MANY_KEYS_SINCE else (request.key,)
+    # Kafka answers before it has created the topic.
+    is_too_early = call.shared.config.is_strict and call.image.topics.get(topic or "") is None
     if topic is not None and call.failure is None and any(call.may(resource, key) for key in keys):
         await create_missing((topic,), call)
 
@@ -44,7 +46,7 @@ async def find_coordinator(request: wire.FindCoordinatorRequest, call: Call) -> 
             code, why = ErrorCode.INVALID_REQUEST, call.shared.leave_out(SHARE_GROUPS)
         elif denied := call.denial(resource, key):
             code = denied
-        elif call.failure is None and (homes := call.shared.partitions_of(topic)):
+        elif call.failure is None and not is_too_early and (homes := call.shared.partitions_of(topic)):
             for broker_id, host, port, _ in call.endpoints((homes[hash_of(key) % len(homes)].row.leader,)):
                 return wire.Coordinator(key, broker_id, host, port)
         return wire.Coordinator(key, -1, "", -1, code, why)

@@ -80,7 +80,7 @@ async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataRe
             if code := call.topic_failures.get(name) or call.denial(TOPIC, name):
                 return wire.MetadataResponseTopic(code, name)
             topic = call.image.topics.get(name)
-            if topic is None:
+            if topic is None or name in refused:
                 return wire.MetadataResponseTopic(refused.get(name) or _why_missing(name), name)
         partitions = tuple(_partition(row, alive) for row in call.image.partitions_of(topic))
         is_asked = request.include_topic_authorized_operations
@@ -124,12 +124,25 @@ def _controller_id(alive: Collection[int], call: Call) -> int:
 
 
 async def _create_for_client(names: Collection[str], call: Call) -> dict[str, int]:
-    """As `create_missing`, for the topics that the client may both describe and create."""
+    """As `create_missing`, for the topics that the client may both describe and create.
+
+    Kafka answers before the topic exists. Strict brokers give that answer too, but the next request finds the topic.
+    """
     missing = {name for name in names if call.image.topics.get(name) is None and call.may(TOPIC, name)}
     denied = {name for name in missing if not call.viewer.may(AUTO_CREATION.need(name))}
     for name in denied:
         call.shared.report_denial(call.client, AUTO_CREATION.need(name))
-    return await create_missing(missing - denied, call) | dict.fromkeys(denied, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    wanted = missing - denied
+    errors = await create_missing(wanted, call)
+    if call.shared.config.is_strict:
+        errors = {name: errors.get(name) or _why_missing(name) for name in wanted}
+    elif created := [name for name in wanted if call.image.topics.get(name) is not None]:
+        call.shared.report_once(
+            f"Kafka would have answered UNKNOWN_TOPIC_OR_PARTITION while it created {min(created)} automatically, "
+            "which some clients do not retry; here, that needs strict=True (--strict)",
+            "topic creation",
+        )
+    return errors | dict.fromkeys(denied, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
 
 async def create_missing(names: Collection[str], call: Call) -> dict[str, int]:

@@ -27,6 +27,7 @@ class _Appended:
     batch: ProducedBatch
     leader_epoch: int
     append_time: int
+    log_start_offset: int
     success_code: ErrorCode = ErrorCode.NONE
 
     @property
@@ -41,7 +42,9 @@ async def produce(request: wire.ProduceRequest, call: Call) -> wire.ProduceRespo
         [denied or _outcome(request, topic, one, call) for one in topic.partition_data] for topic in request.topic_data
     ]
     appended = [one for of_topic in outcomes for one in of_topic if isinstance(one, _Appended)]
-    call.shared.make_room()
+    for one in appended:
+        call.shared.cleaner.report_differences(one.partition)
+    await call.shared.cleaner.make_room()
     if request.acks == 0:
         if len(appended) < sum(map(len, outcomes)):
             raise DisconnectError("a Produce request with acks=0 has failed")
@@ -97,7 +100,9 @@ def _outcome(
         refusal = exc
     with suppress(RequestError):
         call.topic(name)  # the name of an unknown topic could have any length, so it is not kept
-        call.shared.first_sequences.note_refused((name, sent.index), read_batch(records, len(records)), refusal.code)
+        batch = read_batch(records, len(records))
+        is_injected = refusal.code is injected
+        call.shared.first_sequences.note_refused((name, sent.index), batch, refusal.code, is_injected=is_injected)
     return refusal
 
 
@@ -122,7 +127,8 @@ def _append(
     if name in INTERNAL_TOPICS:
         raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Cannot append to internal topic {name}")
     rules = call.shared.replicas.rules(call.image, call.broker_id, name)
-    batch = admit(sent.records or b"", rules, wall_ms())
+    now_ms = wall_ms()
+    batch = admit(sent.records or b"", rules, now_ms)
     if batch.codec == ZSTD and call.version < ZSTD_SINCE:
         raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
     if batch.is_transactional:
@@ -130,10 +136,10 @@ def _append(
     needs_isr = request.acks == ACKS_ALL
     if partition.has_enough_replicas or not needs_isr:  # as in Kafka, NOT_ENOUGH_REPLICAS comes first
         call.shared.first_sequences.check((name, sent.index), batch, partition.log)
-    batch = partition.append(batch, needs_isr=needs_isr)
+    batch = partition.append(batch, needs_isr=needs_isr, now_ms=now_ms)
     call.shared.first_sequences.note_appended((name, sent.index), batch)
     append_time = batch.max_timestamp if rules.has_append_time else NO_TIMESTAMP
-    return _Appended(partition, batch, partition.row.leader_epoch, append_time)
+    return _Appended(partition, batch, partition.row.leader_epoch, append_time, partition.log.start_offset)
 
 
 def _verify(transactional_id: str | None, partition: Partition, batch: ProducedBatch, call: Call) -> None:
@@ -164,9 +170,8 @@ def _result(
     if isinstance(outcome, _Appended):
         code = outcome.acknowledgement if request.acks == ACKS_ALL else ErrorCode.NONE
         if code is ErrorCode.NONE:
-            start_offset = outcome.partition.log.start_offset
             return wire.ProducePartitionResult(
-                number, outcome.success_code, outcome.batch.base_offset, outcome.append_time, start_offset
+                number, outcome.success_code, outcome.batch.base_offset, outcome.append_time, outcome.log_start_offset
             )
         outcome = RequestError(ErrorCode.REQUEST_TIMED_OUT if code is None else code)
     leader = wire.ProduceLeader(*call.leader_hint(outcome.code, topic.name, topic.topic_id, number))

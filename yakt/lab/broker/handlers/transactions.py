@@ -145,7 +145,7 @@ async def add_offsets_to_txn(request: wire.AddOffsetsToTxnRequest, call: Call) -
     return wire.AddOffsetsToTxnResponse(error_code=_outcome(call, add))
 
 
-def end_txn(request: wire.EndTxnRequest, call: Call) -> wire.EndTxnResponse:
+async def end_txn(request: wire.EndTxnRequest, call: Call) -> wire.EndTxnResponse:
     """EndTxn is answered as soon as the outcome is decided. The producer keeps its epoch in every version."""
     name, producer = request.transactional_id, (request.producer_id, request.producer_epoch)
     try:
@@ -153,7 +153,7 @@ def end_txn(request: wire.EndTxnRequest, call: Call) -> wire.EndTxnResponse:
         call.shared.transactions.end(trio.current_time(), name, producer, is_commit=request.committed)
     except RequestError as exc:
         return wire.EndTxnResponse(error_code=_code(exc, call))
-    call.shared.make_room()
+    await call.shared.cleaner.make_room()
     return wire.EndTxnResponse(0, ErrorCode.NONE, *producer)
 
 
@@ -169,7 +169,7 @@ async def write_txn_markers(request: wire.WriteTxnMarkersRequest, call: Call) ->
             written = partition.append(sent, needs_isr=True), partition.row.leader_epoch
         except RequestError as exc:
             return exc.code
-        call.shared.make_room()
+        await call.shared.cleaner.make_room()
         await wait_for((partition,), lambda: partition.acknowledgement(*written) is not None, MARKER_MS)
         code = partition.acknowledgement(*written)
         if code is ErrorCode.NONE:

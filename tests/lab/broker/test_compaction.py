@@ -1,0 +1,187 @@
+"""Compaction and retention of replicated logs, compared with a list of everything that was written."""
+
+import random
+from types import SimpleNamespace
+
+import pytest
+import trio
+
+from tests.lab.broker.records import NOW_MS, TRANSACTIONAL, committed, keyed
+from tests.lab.broker.scene import IDS, Scene
+from yakt.lab.broker import compression
+from yakt.lab.broker.batches import Marker, marker_batch, read_batch
+from yakt.lab.broker.cleaner import Cleaner
+from yakt.lab.broker.compaction import cleanable_end_offset, is_due
+from yakt.lab.broker.config import BrokerConfig
+from yakt.lab.broker.log import BATCH_OVERHEAD
+from yakt.lab.broker.segments import CleanupPolicy, roll
+
+
+class CleanedScene(Scene):
+    def __init__(self, **policy):
+        super().__init__()
+        self.partition.policy = CleanupPolicy(**policy)
+        self.memory = self.partition._memory
+        self.now_ms = NOW_MS
+        replicas = SimpleNamespace(memory=self.memory, partitions={0: self.partition})
+        self.cleaner = Cleaner(replicas, BrokerConfig({}, 3, is_strict=True), lambda: self.now_ms, lambda *_: None)
+
+    def write(self, *records, **options):
+        return self.partition.append(read_batch(keyed(*records, **options), 2**20), needs_isr=False, now_ms=self.now_ms)
+
+    def end(self, producer_id, is_commit):
+        self.partition.append(marker_batch(producer_id, 0, Marker(is_commit, 0), NOW_MS), needs_isr=False)
+
+    def visible(self):
+        """The offsets that a consumer with read_committed gets."""
+        log = self.partition.log
+        data = b"".join(one.data for one in log.between(0, log.stable_offset))
+        return [offset for offset, _ in committed(data, [one[:2] for one in log.producers.aborted(0, log.end_offset)])]
+
+
+def table(records):
+    """The offset of the current value of each key."""
+    last = {text[0]: (offset, text) for offset, text in sorted(records)}
+    return sorted(offset for offset, text in last.values() if "=" in text)
+
+
+@pytest.mark.parametrize("seed", range(10))
+async def test_compaction_never_changes_the_table_that_a_consumer_builds(seed):
+    chance = random.Random(seed)
+    scene = CleanedScene(is_compacted=True, segment_bytes=300, delete_retention_ms=0)
+    written = {}
+    pending = {1: {}, 2: {}}
+    sequences = {1: 0, 2: 0}
+
+    def end(who):
+        scene.end(who, is_commit := chance.random() < 0.5)
+        written.update(pending[who] if is_commit else {})
+        pending[who] = {}
+
+    for _ in range(120):
+        records = [chance.choice("abcdefgh") + chance.choice(["=1", "=1", ""]) for _ in range(chance.randint(1, 3))]
+        who = chance.choice([1, 2])
+        match chance.choice(["write", "transact", "end", "clean", "lag"]):
+            case "write":
+                written.update(enumerate(records, scene.write(*records).base_offset))
+            case "transact":
+                batch = scene.write(*records, producer=(who, 0, sequences[who]), attributes=TRANSACTIONAL)
+                pending[who].update(enumerate(records, batch.base_offset))
+                sequences[who] += len(records)
+            case "end":
+                end(who)
+            case "clean":
+                await scene.cleaner.clean_logs()
+            case "lag":
+                leader = chance.choice(scene.row.isr)
+                scene.brokers.lagging = {chance.choice(IDS)} - {leader}
+                scene.decide(tuple(one for one in IDS if one not in scene.brokers.lagging), leader)
+                scene.learn()
+        log = scene.partition.log
+        stable = [one for one in written.items() if one[0] < log.stable_offset]
+        assert table((offset, written[offset]) for offset in scene.visible()) == table(stable)
+        for replica in map(scene.partition.logs.get, scene.row.isr):
+            assert (replica.batches, replica.segments) == (log.batches, log.segments)
+            assert replica.size == sum(one.size for one in log.segments)
+        held = {batch for one in scene.partition.logs.values() for batch in one.batches}
+        assert scene.memory.used == sum(len(one.data) + BATCH_OVERHEAD for one in held)
+    for who in pending:
+        end(who)
+    await scene.cleaner.clean_logs()
+    await scene.cleaner.clean_logs()
+    assert scene.visible() == table(written.items())
+
+
+async def test_a_tombstone_stays_for_delete_retention_ms_after_its_first_compaction():
+    scene = CleanedScene(is_compacted=True, delete_retention_ms=100)
+    scene.write("a=1", "a", timestamp=5)
+    for passed_ms, expected in ((0, [1]), (99, [1]), (100, [])):
+        scene.now_ms = NOW_MS + passed_ms
+        await scene.cleaner.clean_logs()
+        assert scene.visible() == expected
+    assert [one.end_offset for one in scene.partition.log.batches] == [2]
+
+
+async def test_a_log_is_due_when_it_is_dirty_enough():
+    scene = CleanedScene(is_compacted=True)
+    log, policy = scene.partition.log, scene.partition.policy
+    scene.write("a=1")
+    await scene.cleaner.clean_logs()
+    for expected in (False, True):
+        scene.write("a=1")
+        roll(log.segments)
+        assert is_due(log, cleanable_end_offset(log, policy, NOW_MS), policy, NOW_MS) == expected
+
+
+async def test_records_that_are_not_replicated_are_neither_deleted_nor_replace_others():
+    scene = CleanedScene(is_compacted=True, retention_ms=0)
+    scene.write("a=1", timestamp=5)
+    scene.brokers.running.remove(13)
+    scene.write("a=2", timestamp=5)
+    await scene.cleaner.clean_logs()
+    assert scene.visible() == [0]
+
+
+async def test_a_record_without_a_timestamp_ages_from_when_it_was_written():
+    scene = CleanedScene(retention_ms=100)
+    scene.write("a=1", timestamp=-1)
+    for passed_ms, expected in ((100, [0]), (101, [])):
+        scene.now_ms = NOW_MS + passed_ms
+        await scene.cleaner.clean_logs()
+        assert scene.visible() == expected
+
+
+async def test_a_compaction_is_dropped_if_its_log_is_truncated_meanwhile(monkeypatch):
+    scene = CleanedScene(is_compacted=True)
+    scene.write("a=1")
+    scene.brokers.lagging = {12, 13}
+    scene.decide((11,))
+    scene.learn()
+    scene.write("a=lost")
+
+    async def run_during_unclean_elections(work, **_):
+        scene.brokers.lagging = set()
+        for leader in (12, 11):
+            scene.decide((leader,), leader)
+            scene.learn()
+        return work()
+
+    monkeypatch.setattr(trio.to_thread, "run_sync", run_during_unclean_elections)
+    await scene.cleaner.clean_logs()
+    assert scene.visible() == [0]
+
+
+async def test_neither_markers_nor_a_dead_replica_push_current_keys_out_of_the_memory():
+    scene = CleanedScene(is_compacted=True)
+    scene.memory.limit = 20_000
+    scene.write("first=1")
+    for number in range(150):
+        if number == 13:
+            scene.brokers.running.remove(13)
+            scene.decide((11, 12))
+            scene.learn()
+        scene.write(f"{number % 4}=1", producer=(1, 0, number), attributes=TRANSACTIONAL)
+        scene.end(1, is_commit=True)
+        await scene.cleaner.make_room()
+        assert scene.memory.used <= scene.memory.limit
+    assert scene.visible()[0] == 0
+
+
+@pytest.mark.parametrize("codec", [compression.GZIP, compression.ZSTD])
+async def test_a_batch_that_decompresses_beyond_the_limit_is_kept_with_the_tombstones_after_it(codec, monkeypatch):
+    monkeypatch.setattr(compression, "SIZE_MAX", 1000)
+    scene = CleanedScene(is_compacted=True, delete_retention_ms=0)
+    large = scene.write("a=1", "b=" + "x" * 5000, attributes=codec)
+    assert len(compression.unpack(codec, large.data[61:])) == 1000
+    scene.write("a")
+    await scene.cleaner.clean_logs()
+    await scene.cleaner.clean_logs()
+    assert [one.record_count for one in scene.partition.log.batches] == [2, 1]
+
+
+@pytest.mark.parametrize("codec", range(5))
+def test_what_is_compressed_decompresses(codec):
+    chance = random.Random(codec)
+    for size in (*range(1, 80), 269, 270, 271, 40_000):
+        data = chance.randbytes(size) + bytes(size) + chance.randbytes(3) * size
+        assert compression.unpack(codec, compression.pack(codec, data)) == data
