@@ -108,7 +108,8 @@ def test_retention_deletes_the_segments_whose_newest_record_is_too_old(strict, l
     now_s = int(time.time())
     write(leader, topic, "in=seconds", timestamp=now_s, producer=(10**9, 0, 0))
     eventually(lambda: leader.list_offset(topic, -2).offset == 1)
-    assert (leader.fetch(topic, 0).error_code, leader.log_size(topic)) == (E.OFFSET_OUT_OF_RANGE, 0)
+    eventually(lambda: leader.log_size(topic) == 0)
+    assert leader.fetch(topic, 0).error_code == E.OFFSET_OUT_OF_RANGE
     assert leader.produce(topic, keyed("a=gap", producer=(10**9, 0, 5)))[0] == E.OUT_OF_ORDER_SEQUENCE_NUMBER
     for timestamp in (now_s, now_s * 1000, now_s):
         write(leader, topic, "a=1", timestamp=timestamp)

@@ -1,4 +1,4 @@
-"""One short run of the fixture and of each main command. test_versions.py repeats it with other dependencies."""
+"""One short run of the fixture and of each main command. test_versions.py runs this with the lowest versions."""
 
 import re
 import subprocess
@@ -90,7 +90,7 @@ def test_every_command_that_the_help_lists(tmp_path):
         yakt.run("probe dev/node1.toml")
         yakt.run(f"reassign plan plan.json --replication 2 --topics t {server}")
         yakt.run(f"reassign apply plan.json --throttle none {server}")
-        yakt.run(f"roll roll.json --dry-run {server} -- true {{id}}")
+        yakt.run(f"roll roll.json --dry-run --only brokers {server} -- true {{id}}")
         port = free_ports(2)
         with yakt.running(
             f"follow {node['kafka']['listen']} --data copy --line 127.0.0.1:{port} --http 127.0.0.1:{port + 1}",
