@@ -2,7 +2,7 @@
 
 import sys
 import time
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -17,9 +17,10 @@ from tests.kafka.lab.compare import UntunedController
 from tests.kafka.lab.kafka_controller import AT_3_9
 from tests.kafka.lab.releases import NEWEST, SHARED
 from tests.kafka.lab.tools import running_tools
-from yakt.config.settings import Config
+from yakt.config.settings import Config, Listener
 from yakt.lab.bench.cluster import cpu_seconds_of
 from yakt.lab.dev import processes
+from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.releases import find_release
@@ -34,7 +35,7 @@ say = partial(print, file=sys.stderr, flush=True)
 
 @attrs.frozen
 class Setup:
-    """The controllers of one row. The default times are those of Kafka and of YAKt."""
+    """The cluster of one row. The default times are those of Kafka and of YAKt."""
 
     title: str
     is_kafka: bool = False
@@ -47,6 +48,13 @@ class Setup:
     The pauses of librdkafka depend on it. That client keeps sending requests while a broker waits for its dead
     follower. The broker answers them in order, so the request for the new leaders waits behind all of them.
     """
+    releases: Sequence[str] = SHARED
+    controller_settings: Mapping[str, object] = attrs.Factory(dict)
+    """Further keys of YAKt's `[controller]` table."""
+    broker_properties: Mapping[str, str] = attrs.Factory(dict)
+    java_settings: Sequence[str] = ()
+    """The Java producer's settings as `name=value`, where they differ from the defaults."""
+    librdkafka_settings: Sequence[str] = ()
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -70,13 +78,16 @@ class Producer(processes.Process):
 class LoadedCluster:
     """The brokers and the producers, as `loaded_cluster` yields them."""
 
-    def __init__(self, servers, directory: Path, interval_ms: int) -> None:
+    def __init__(self, servers, directory: Path, setup: Setup) -> None:
         self.servers = servers
         here, java = Path(__file__).parent, find_release(NEWEST, say)
-        arguments = (self.bootstrap(), TOPIC, str(len(PARTITIONS)), str(interval_ms))
-        programs = (java.command(str(here / "Produce.java")), [sys.executable, "-P", str(here / "produce.py")])
+        arguments = (self.bootstrap(), TOPIC, str(len(PARTITIONS)), str(setup.interval_ms))
+        programs = (
+            java.command(str(here / "Produce.java"), *arguments, *setup.java_settings),
+            [sys.executable, "-P", str(here / "produce.py"), *arguments, *setup.librdkafka_settings],
+        )
         self.producers = [
-            Producer(id=one, words=[*words, *arguments], log_path=directory / f"producer{one}.log", report=_report)
+            Producer(id=one, words=words, log_path=directory / f"producer{one}.log", report=_report)
             for one, words in enumerate(programs, 1)
         ]
 
@@ -94,13 +105,15 @@ class LoadedCluster:
     def pauses(self, since: float, partitions: Iterable[int] = PARTITIONS) -> list[Pause]:
         return [one.acknowledgements.longest_pause(partitions, since, time.time()) for one in self.producers]
 
-    async def wait_writes(self, partitions: Iterable[int] = PARTITIONS) -> None:
-        """Wait until each producer has written a new record to each partition. Raises TooSlowError."""
+    async def wait_writes(self, partitions: Iterable[int] = PARTITIONS, producers: Sequence[Producer] = ()) -> None:
+        """Wait until these producers, or both, have written a new record to each partition. Raises TooSlowError."""
         since = time.time() + POLL_S  # A signal that was just sent takes a moment to stop all threads of a broker.
         with trio.fail_after(STEP_S):
             while True:
                 await trio.sleep(POLL_S)
-                if all(one.acknowledgements.has_written_since(partitions, since) for one in self.producers):
+                if all(
+                    one.acknowledgements.has_written_since(partitions, since) for one in producers or self.producers
+                ):
                     return
 
     async def settle(self) -> None:
@@ -124,20 +137,24 @@ async def describe(admin: AdminClient) -> list:
 
 
 @asynccontextmanager
-async def loaded_cluster(setup: Setup, directory: Path) -> AsyncIterator[LoadedCluster]:
-    """Start all processes, wait until the producers write, and kill the processes at the end."""
+async def loaded_cluster(
+    setup: Setup, directory: Path, host: str = "127.0.0.1", prepare: Callable[[BrokerProcess], None] = lambda _: None
+) -> AsyncIterator[LoadedCluster]:
+    """Start all processes, wait until the producers write, and kill the processes at the end.
+
+    The brokers reach the controllers at `host`. `prepare` can change each broker before it starts.
+    """
     nodes = dev_configs(directory, nodes=3, base_port=0)
-    configs, ports = for_brokers(nodes, len(SHARED), detect_crashes=setup.detects_crashes)
-    # Automatic elections are off on both sides, so that a leader changes only when its broker is fenced.
-    settings = {"broker_session_timeout_ms": setup.session_ms, "auto_leader_rebalance": False}
-    configs = [attrs.evolve(one, http=None, controller=attrs.evolve(one.controller, **settings)) for one in configs]
+    configs, ports = for_brokers(nodes, len(setup.releases), detect_crashes=setup.detects_crashes)
+    configs = [_configured(one, setup, host) for one in configs]
     async with trio.open_nursery() as nursery, open_cluster(configs, directory, _report) as servers:
         controllers = list(servers.nodes.values())
         if setup.is_kafka:
             controllers = await trio.to_thread.run_sync(_kafka_controllers, setup, configs, directory)
-        for (one, port), version in zip(ports.items(), SHARED, strict=True):
-            servers.add_broker(one, port, find_release(version, say), replication=3, more=_properties(setup))
-        cluster = LoadedCluster(servers, directory, setup.interval_ms)
+        for (one, port), version in zip(ports.items(), setup.releases, strict=True):
+            properties = {**_properties(setup), **setup.broker_properties}
+            prepare(servers.add_broker(one, port, find_release(version, say), replication=3, more=properties))
+        cluster = LoadedCluster(servers, directory, setup)
 
         async def start(*group):
             for process in group:
@@ -158,6 +175,14 @@ async def loaded_cluster(setup: Setup, directory: Path) -> AsyncIterator[LoadedC
             processes.kill_all([*cluster.producers, *servers.brokers.values(), *controllers])
 
 
+def _configured(config: Config, setup: Setup, host: str) -> Config:
+    # Automatic elections are off on both sides, so that a leader changes only when its broker fails.
+    settings = {"broker_session_timeout_ms": setup.session_ms, "auto_leader_rebalance": False}
+    controller = attrs.evolve(config.controller, **settings | setup.controller_settings)
+    address = config.kafka.listen._replace(host=host)
+    return attrs.evolve(config, http=None, kafka=Listener(address, address), controller=controller)
+
+
 def _properties(setup: Setup) -> dict[str, str]:
     return {
         "broker.session.timeout.ms": str(setup.session_ms),
@@ -172,7 +197,8 @@ def _kafka_controllers(setup: Setup, configs: Sequence[Config], directory: Path)
     controllers = [
         UntunedController(
             id=one.node.id, port=one.kafka.listen.port, voters=voters, data=one.node.data, release=release, heap="1g",
-            log_path=directory / f"controller{one.node.id}.log", report=_report, more=_properties(setup),
+            log_path=directory / f"controller{one.node.id}.log", report=_report,
+            more={**_properties(setup), "listeners": f"CONTROLLER://{one.kafka.listen}"},
         )
         for one in configs
     ]  # fmt: skip

@@ -87,7 +87,7 @@ class Result:
     def __str__(self) -> str:
         cells = (
             self.title,
-            *(_median_and_range([crash[client].seconds for crash in self.crashes]) for client in (0, 1)),
+            *(median_and_range([crash[client].seconds for crash in self.crashes]) for client in (0, 1)),
             {None: "", True: "it is fenced", False: "it stays the leader"}[self.is_fenced_by_pause],
             *("; ".join(map(str, pauses)) for pauses in (self.follower_hangs, self.leader_hangs)),
             "" if self.load_cores is None else f"{self.load_cores:.2f} cores",
@@ -96,7 +96,7 @@ class Result:
         return f"| {' | '.join(cell or 'not measured' for cell in cells)} |"
 
 
-def _median_and_range(seconds: Sequence[float]) -> str:
+def median_and_range(seconds: Sequence[float]) -> str:
     if not seconds:
         return ""
     return f"{_rounded(median(seconds))} s ({_rounded(min(seconds))} to {_rounded(max(seconds))})"
