@@ -104,7 +104,7 @@ class Kdc:
         self.environment = {
             "PATH": f"{os.environ['PATH']}:/usr/sbin",
             "KRB5_CONFIG": str(self.configuration),
-            "KRB5_KDC_PROFILE": str(self.configuration),
+            "KRB5_KDC_PROFILE": os.devnull,
         }
 
     def run(self, *command):

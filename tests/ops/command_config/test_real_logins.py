@@ -216,7 +216,7 @@ async def test_follow_logs_in_at_a_controller(kafka, tmp_path, name):
     ("name", "right", "wrong", "words"),
     [
         ("keytab", "alice", "stale", "Preauthentication failed): check that the keytab"),
-        ("keytab", "alice@", "nobody@", "check that the keytab"),
+        ("keytab", "alice@", "nobody@", "found no key for nobody"),
         ("keytab", "alice.keytab", "missing", "the keytab missing cannot be read"),
         ("keytab", "alice.keytab", "ca.pem", "check that the keytab"),
         ("keytab", "name=kafka", "name=other", "check sasl.kerberos.service.name"),

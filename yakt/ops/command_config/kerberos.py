@@ -24,8 +24,11 @@ GSSAPI = "GSSAPI"
 KDC_S = 10.0
 """How long a login waits for its ticket. The library itself tries a silent KDC for half a minute or more."""
 _NO_SECURITY_LAYER = b"\x01\0\0\0"
-_UNKNOWN_SERVICE, _UNREACHED_KDC = 0x96C73A07, 0x96C73A9C
-"""The minor status codes KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN and KRB5_KDC_UNREACH."""
+_UNKNOWN_SERVICE, _UNREACHED_KDC, _NO_CACHE = 0x96C73A07, 0x96C73A9C, 0x96C73AC3
+"""The minor status codes KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN, KRB5_KDC_UNREACH and KRB5_FCC_NOFILE."""
+_KERBEROS_CODES = range(0x96C73A00, 0x96C73B00)
+_UNSPECIFIED_FAILURE = 13 << 16
+"""The major status GSS_S_FAILURE (RFC 2744)."""
 _KEYTAB = "client_keytab"
 
 
@@ -81,6 +84,8 @@ class KerberosLogin:
         self._principal = principal
         self._service = service
         self._stores = stores
+        self._literal_hosts: set[str] = set()
+        """The hosts whose principals have exactly that name. Trying another would need the KDC at every login."""
         self._lock = threading.Lock()
         """Logins take turns, because one may replace the tickets that another is using."""
         self._busy_since = inf
@@ -136,19 +141,24 @@ class KerberosLogin:
             context = gssapi.SecurityContext(name=target, creds=credentials, mech=kerberos, flags=flags)
             return context, context.step()
 
-        try:
-            return begin(gssapi.Name(f"{self._service}@{host}", gssapi.NameType.hostbased_service))
-        except self._error as exc:
-            if getattr(exc, "min_code", 0) != _UNKNOWN_SERVICE:
-                raise
+        if host not in self._literal_hosts:
+            try:
+                return begin(gssapi.Name(f"{self._service}@{host}", gssapi.NameType.hostbased_service))
+            except self._error as exc:
+                if getattr(exc, "min_code", 0) != _UNKNOWN_SERVICE:
+                    raise
         # The library may have replaced the host by the result of a reverse lookup, whereas Java takes it as it is.
-        return begin(gssapi.Name(f"{self._service}/{host.lower()}", gssapi.NameType.kerberos_principal))
+        begun = begin(gssapi.Name(f"{self._service}/{host.lower()}", gssapi.NameType.kerberos_principal))
+        self._literal_hosts.add(host)
+        return begun
 
     def _explain(self, error: Exception, store: Mapping[str, str]) -> KafkaError:
         problem = f"Kerberos has no ticket for {self} ({_reason(error)})"
         code = getattr(error, "min_code", 0)
         if code == _UNREACHED_KDC:
             return KafkaError(f"{problem}: check that the KDC of krb5.conf is running")
+        if code == _NO_CACHE and _KEYTAB in store:  # The library ignores a keytab that it cannot use.
+            problem = f"Kerberos has found no key for {self}"
         if code == _UNKNOWN_SERVICE:
             advice = "check sasl.kerberos.service.name, and use the host name that the broker's principal has"
         elif _KEYTAB in store:
@@ -159,7 +169,10 @@ class KerberosLogin:
 
 
 def _reason(error: Any) -> str:
-    """The library's own words. The minor status is the more specific one."""
-    if getattr(error, "min_code", 0):
-        return printable("; ".join(error.get_all_statuses(error.min_code, False))[:300])
-    return printable(str(error)[:300])
+    """The library's own words. The minor status is the more specific one, unless it is only a filler."""
+    if not hasattr(error, "maj_code"):
+        return printable(str(error)[:300])
+    statuses = error.get_all_statuses(error.maj_code, True)
+    if error.min_code in _KERBEROS_CODES or error.routine_code == _UNSPECIFIED_FAILURE:
+        statuses = error.get_all_statuses(error.min_code, False)
+    return printable("; ".join(statuses)[:300])
