@@ -6,6 +6,8 @@ from yakt.lab.dev.releases import TRIED
 
 BEFORE_RELEASE = pytest.mark.before_release
 OLDEST, *BETWEEN, NEWEST = TRIED
+OLDEST_KRAFT = "3.3.2"
+"""The oldest release for `yakt roll`. Its brokers cannot run on YAKt."""
 EACH_RELEASE = [OLDEST, *(pytest.param(release, marks=BEFORE_RELEASE) for release in BETWEEN), NEWEST]
 OLDEST_AND_NEWEST = [pytest.param(OLDEST, marks=BEFORE_RELEASE), NEWEST]
 """CI takes the newest."""

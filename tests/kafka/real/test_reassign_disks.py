@@ -17,7 +17,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.kafka.lab import checks, load
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST_AND_NEWEST
-from tests.kafka.real.reassigning import LISTS, SESSION_MS, TOPIC, WAIT_S, Scene, eventually, writing
+from tests.kafka.real.reassigning import LISTS, RATES, SESSION_MS, TOPIC, WAIT_S, Scene, eventually, writing
 from tests.ops.reassign.clusters import arguments
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
@@ -43,6 +43,7 @@ def mount(stack, path, size):
 
 @asynccontextmanager
 async def running(tools, directory, disks):
+    """A disk of size 0 is a further directory on the broker's first disk."""
     [config], ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 3)
     async with AsyncExitStack() as stack:
         brokers = {}
@@ -67,7 +68,14 @@ async def running(tools, directory, disks):
                 release=tools.release, report=lambda _line: None, more=more,
             )  # fmt: skip
             for path, size in zip(broker.data, disks[number], strict=True):
-                mount(stack, path, size)
+                if 0 not in disks[number]:
+                    mount(stack, path, size)
+                    continue
+                volume = directory / f"volume{number}"
+                if size:
+                    mount(stack, volume, size)
+                (volume / path.name).mkdir()
+                path.symlink_to(volume / path.name)
             broker.prepare()
             for path in broker.data:
                 (path / "meta.properties").unlink()
@@ -290,6 +298,33 @@ async def test_no_move_fills_a_disk_and_a_dead_broker_blocks_none(kafka_tools, v
         await balance_bytes_under_a_producer(scene)
         await delete_topics(scene)
         await work_while_a_broker_is_down(scene)
+
+
+async def test_a_volume_with_several_directories_does_not_fill_when_other_data_arrives(kafka_tools, tmp_path):
+    async def copies_run():
+        return len(await scene.admin.list_reassignments()) == 4
+
+    async def add_other_data():
+        await eventually(copies_run)
+        (tmp_path / "volume13" / "other").write_bytes(bytes(85 * MIB))
+        await eventually(have_two_ended)
+        # The cancellations have come while each copy alone would still have fitted. Now the others may hurry.
+        assert used(scene, 13)[0] < 150
+        rates = [ConfigChange(key, Operation.SET, str(100 * MIB)) for key in RATES]
+        await scene.admin.alter_configs({Resource.broker(one): rates for one in scene.brokers})
+
+    async def have_two_ended():
+        return len(await scene.admin.list_reassignments()) <= 2
+
+    async with running(kafka_tools(NEWEST), tmp_path, {11: (200,), 12: (20,), 13: (200, 0, 0, 0)}) as scene:
+        await create(scene, "moved", [[11]] * 4, [40] * 4)
+        await scene.reassign("plan", "drain.json", "--drain", "11", "--avoid", "12")
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(add_other_data)
+            said = await scene.reassign("apply", "drain.json", "--throttle", "1MiB", "--per-broker", "4", status=5)
+        assert (said.count("would pass --max-disk-use 95"), "OK done=2 skipped=2" in said) == (2, True)
+        directories = (await scene.admin.describe_log_dirs({13: ()}))[13]
+        assert (len(directories), used(scene, 13)[0] <= 190) == (4, True)
 
 
 async def raise_the_throttle_to_what_is_needed(scene):

@@ -31,6 +31,7 @@ class Partition:
     led_since: float = 0
     epoch: int = 0
     first_epoch: int = 0
+    start: int = 0
     end: int = 100
 
 
@@ -44,7 +45,7 @@ class ModelBrokers:
         self.partitions = [Partition(tuple(one), one[0], tuple(one)) for one in assignment]
         self.change, self.faults, self.down_until = None, {}, {}
         self.demoted, self.restarted, self.rows, self.doubts = set(), [], [], []
-        self.shrink_s, self.election_error = 45, 0
+        self.shrink_s, self.catch_up_s, self.election_error = 45, 0, 0
 
         async def run_commands(restarts, *_):
             for server in restarts.watchers:
@@ -109,7 +110,8 @@ class ModelBrokers:
             if one.leader == -1:
                 continue
             if self.faults.get(one.leader) != "cannot lead":
-                one.isr = online
+                caught_up = trio.current_time() - self.catch_up_s
+                one.isr = tuple(n for n in online if n in in_sync or self.down_until.get(n, -inf) <= caught_up)
             else:
                 one.isr = (one.leader,) if trio.current_time() - one.led_since >= self.shrink_s else in_sync
 
@@ -143,6 +145,6 @@ class ModelBrokers:
         results = []
         for asked in request.topics[0].partitions:
             one = self.partitions[asked.partition_index]
-            position = (one.end, one.epoch) if asked.timestamp == list_offsets.LATEST else (0, one.first_epoch)
+            position = (one.end, one.epoch) if asked.timestamp == list_offsets.LATEST else (one.start, one.first_epoch)
             results.append(list_offsets.ListOffsetsPartitionResponse(asked.partition_index, 0, -1, *position))
         return list_offsets.ListOffsetsResponse(topics=(list_offsets.ListOffsetsTopicResponse("orders", results),))

@@ -32,9 +32,10 @@ async def test_a_roll_of_one_broker_is_watched_too(kafka):
     assert LOST(13) in await kafka.roll(only=frozenset([13]))
 
 
-async def test_damage_that_shows_in_the_last_round_is_no_success(kafka):
+async def test_damage_that_shows_without_a_canary_stops_the_end_and_further_rounds(kafka):
     kafka.change, kafka.shrink_s = "cannot lead", 0
     assert LOST(13) in await kafka.roll(only=frozenset([13]), canary_s=0)
+    assert (LOST(13) in await kafka.roll(canary_s=0), kafka.restarted) == (True, [13])
 
 
 async def test_a_broker_that_was_repaired_by_hand_does_not_vouch_for_the_command(kafka):
@@ -100,3 +101,15 @@ async def test_a_loss_beyond_the_first_request_is_found(kafka, nursery):
     kafka.partitions += [Partition((11,), 11, (11,)) for _ in range(1001)]
     later(nursery, 1, lambda: setattr(kafka.partitions[-1], "end", 99))
     assert "only replica: orders:1006." in await kafka.roll(except_unavoidable=True)
+
+
+async def test_retention_during_a_restart_is_no_loss(kafka, nursery):
+    kafka.partitions.append(single := Partition((11,), 11, (11,)))
+    later(nursery, 1, lambda: vars(single).update(start=100, first_epoch=2))
+    assert await kafka.roll(except_unavoidable=True, canary_s=0) == "finished"
+
+
+async def test_a_follower_that_catches_up_after_its_restart_is_not_blamed_on_its_leader(kafka):
+    kafka.partitions, kafka.catch_up_s = [Partition((11, 12), 11, (11, 12))], 3
+    assert await kafka.roll(except_unavoidable=True, canary_s=1) == "finished"
+    assert (LOST(11) in str(kafka.rows), kafka.canaries) == (False, [[11]])

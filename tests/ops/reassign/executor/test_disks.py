@@ -76,6 +76,15 @@ async def test_running_copies_are_added_up_only_on_a_shared_volume(kafka, path, 
     assert (kafka.most_into, len(run.of("skipped"))) == (4, 2 if is_shared else 0)
 
 
+async def test_a_volume_is_recognized_although_its_first_figures_were_misleading(kafka, path, nursery):
+    first, _ = kafka.mount(2, 100 * K, 100 * K)
+    kafka.create("resident", [2], [2], size=12 * K)
+    move_to_broker_2(kafka, path, 30 * K, 30 * K)
+    later(nursery, 0.03, lambda: kafka.with_one_volume.add(2))
+    later(nursery, 5, lambda: setattr(first, "other", 20 * K))
+    assert len((await apply_for(8, kafka, path)).of("skipped")) == 1
+
+
 async def test_running_copies_to_one_directory_are_added_up(kafka, path, nursery):
     [disk] = kafka.mount(2, 100 * K)
     kafka.speed = 12 * K
