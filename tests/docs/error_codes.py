@@ -36,7 +36,7 @@ MEANINGS = {
     "NO_REASSIGNMENT_IN_PROGRESS": "The partition is not being reassigned.",
     "OFFSET_COMPACTED": "The log no longer has this offset. `oldest=` is the first offset that it has.",
     "OVERLOADED": "The node has reached a limit of connections, watches or waiting requests. Try later, or elsewhere.",
-    "POLICY_VIOLATION": "The operation is too large, or would exhaust a limited resource, such as producer ids.",
+    "POLICY_VIOLATION": "The operation breaks a topic policy, is too large, or would exhaust a limited resource.",
     "READ_ONLY": "The node is read-only (`yakt open` or `yakt follow`). Nothing was applied.",
     "REQUEST_TIMEOUT": "The body of the HTTP request did not arrive in time.",
     "RESOURCE_NOT_FOUND": "The user has no such credential.",

@@ -24,6 +24,7 @@ from yakt.kafka.apis import APIS
 from yakt.line.common_options import PAGING, SHARED, keys_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.help import help_lines
+from yakt.metadata.policies import TopicPolicy
 from yakt.net.address import Address
 
 MADE = "<!-- Made from the code by `tools/test --rewrite tests/docs/test_reference_pages.py`. Do not edit it here. -->"
@@ -93,6 +94,8 @@ def _values(kind: Any) -> str:
         return " or ".join(f'"{one}"' for one in arguments)
     if origin is tuple:
         return f"a list of {_values(arguments[0])}"
+    if kind is TopicPolicy:
+        return "[policies](policies.md)"
     if attrs.has(kind):
         return "`{ " + ", ".join(f"{field.name} = …" for field in attrs.fields(kind)) + " }`"
     return {bool: "true or false", Address: "HOST:PORT", Path: "a directory", str: "text", int: "a number"}[kind]

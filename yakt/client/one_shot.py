@@ -32,7 +32,7 @@ SILENCE_S = 3.0
 """After this time without a line, the node is asked whether it is still there."""
 PATIENCE_S = 5.0
 """How long to keep retrying: as long as a server itself waits for a leader."""
-WRITE_OPTIONS = ("request", "timeout", "check", "if-offset", "forward", "by", "reason")
+WRITE_OPTIONS = ("request", "timeout", "check", "if-offset", "forward", "by", "reason", "override-policy")
 """A line of CONFIG SET with only these keys and dotted ones has no mistyped option, and needs no grammar."""
 ZOOKEEPER_WORDS = ("ruok", "srvr", "stat", "isro", "mntr")
 """The replies to these commands have no `OK`, but end with the connection."""

@@ -6,7 +6,6 @@ Only values that a node or a broker could not use as they are get converted, so 
 import re
 from collections.abc import Iterator, Sequence
 
-from yakt.client.units import parse_duration_ms, parse_size
 from yakt.line.arguments import BrokerIds, OffsetOrTime, ReplicaAssignment
 from yakt.line.common_options import option_of
 from yakt.line.registry import Argument, CommandSpec, Option
@@ -14,6 +13,7 @@ from yakt.line.words import KEYED
 from yakt.metadata.broker_configs import find_key
 from yakt.metadata.broker_keys import STATIC_KEYS
 from yakt.metadata.moments import EPOCH, MILLISECOND
+from yakt.metadata.units import parse_duration_ms, parse_size
 
 _WITH_UNIT = re.compile(r"-?[0-9][0-9.,]* ?[A-Za-z]")
 _IDS = r"[0-9]{1,10}(?:, ?[0-9]{1,10})*"

@@ -11,24 +11,21 @@ import os
 import re
 import shlex
 import unicodedata
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from pathlib import Path
-from typing import Annotated, Any, cast, get_args, get_origin
+from typing import Any
 
 import attrs
 import cattrs
 import tomli
-from cattrs.gen import make_dict_structure_fn
 
+from yakt.config.policies import RulesError
 from yakt.config.settings import (
     AccessConfig,
-    Between,
     ClusterConfig,
     Config,
     ControllerConfig,
-    FilePath,
-    Form,
     HostName,
     LimitsConfig,
     Listener,
@@ -43,13 +40,12 @@ from yakt.config.settings import (
 )
 from yakt.config.text import decode_text
 from yakt.config.toml_lines import KeyLines, TomlPath
+from yakt.config.values import CONVERTER, INVISIBLE
 from yakt.config.variables import ID_VARIABLE, fill_in
 from yakt.errors import ConfigError
 from yakt.metadata.broker_properties import parse_properties
 from yakt.net.address import Address
-from yakt.net.certificates import PrincipalRule
 from yakt.net.credentials import CredentialsError, check_files
-from yakt.net.principal_rules import check_rules
 
 MAX_FILE_BYTES = 1 << 20
 _LOOKALIKES = {
@@ -58,7 +54,6 @@ _LOOKALIKES = {
     **dict.fromkeys("‐‑‒–—−", "-"),
 }
 """Characters from word processors and web pages that look like TOML syntax, and that Unicode does not map to it."""
-_INVISIBLE = re.compile(r"[\x00-\x1f\x7f-\xa0\xad\u200b-\u200f\u2028-\u202f\u2060-\u206f\ufeff]")
 _KAFKAS_PROPERTY = re.compile(r"^[ \t]*(process\.roles|controller\.listener\.names|log\.dirs)[ \t=:]", re.MULTILINE)
 _SYNTAX_ADVICE = {
     "Invalid statement": "a line is [table], key = value, or a comment after #",
@@ -264,7 +259,7 @@ def _format_faults(faults: Sequence[_Fault], source: str, lines: KeyLines) -> li
 
 def _escaped(text: str) -> str:
     """Escape the invisible characters in a string."""
-    return _INVISIBLE.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
+    return INVISIBLE.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
 
 
 def _json_path(path: TomlPath) -> str:
@@ -284,7 +279,7 @@ def _structure_tables(
     for name, kind in _TABLES.items():
         if name in document:
             try:
-                tables[name] = _CONVERTER.structure(document[name], kind)
+                tables[name] = CONVERTER.structure(document[name], kind)
             except Exception as exc:
                 faults += _faults_of(exc, (name,), kind)
         elif name in required:
@@ -298,7 +293,7 @@ def _faults_of(exc: BaseException, path: TomlPath, kind: Any) -> Iterator[_Fault
     match exc:
         case cattrs.ClassValidationError():
             for inner, attribute in exc.group_exceptions()[0]:
-                yield from _faults_of(inner, (*path, attribute.name), attribute.type)
+                yield from _faults_of(inner, (*path, attribute.name.removesuffix("_")), attribute.type)
             for inner in exc.group_exceptions()[1]:
                 yield from _faults_of(inner, path, exc.cl)
         case cattrs.IterableValidationError():
@@ -307,13 +302,15 @@ def _faults_of(exc: BaseException, path: TomlPath, kind: Any) -> Iterator[_Fault
             for inner in exc.group_exceptions()[1]:
                 yield from _faults_of(inner, path, kind)
         case cattrs.ForbiddenExtraKeysError():
-            known = [field.name for field in attrs.fields(exc.cl)]
+            known = [field.name.removesuffix("_") for field in attrs.fields(exc.cl)]
             for name in sorted(exc.extra_fields):
                 yield _unknown_key(name, known, path)
         case KeyError() if path == ("node", "id"):
             yield _Fault(f"is missing: write it here, or set ${ID_VARIABLE}", path)
         case KeyError():
             yield _Fault("is missing", path)
+        case RulesError():
+            yield from (_Fault(what, (*path, *place)) for place, what in exc.faults.items())
         case ValueError():
             yield _Fault(str(exc), path)
         case _:
@@ -321,154 +318,11 @@ def _faults_of(exc: BaseException, path: TomlPath, kind: Any) -> Iterator[_Fault
 
 
 def _unknown_key(name: str, known: Mapping[str, object] | Sequence[str], table: TomlPath) -> _Fault:
+    if "topic_policies" in table and name in attrs.fields_dict(ControllerConfig):
+        return _Fault(f"{name} belongs to [controller]: move it above the first policy", (*table, name))
     near = difflib.get_close_matches(name, known, n=1, cutoff=0.5)
     hint = f'did you mean "{near[0]}"?' if near else f"expected one of {', '.join(known)}"
     return _Fault(f'unknown {"key" if table else "table or key"} "{name}", {hint}', (*table, name))
-
-
-# --- values; by default, cattrs would convert "1", 1.9 and true to 1
-
-
-def _is_a(value: object) -> str:
-    """Describe a value for an error message."""
-    match value:
-        case bool():
-            return "true" if value else "false"
-        case str():
-            return f'the text "{value if len(value) <= 40 else value[:37] + "..."}"'
-        case int() | float():
-            return str(value)
-        case list():
-            return "an array"
-        case dict():
-            return "a table"
-        case _:
-            return f"the time {value}"
-
-
-def _to_int(value: object, _: object = None) -> int:
-    if not isinstance(value, int) or isinstance(value, bool):
-        advice = ": remove the quotes" if isinstance(value, str) and value.isdecimal() else ""
-        raise ValueError(f"a whole number is needed, found {_is_a(value)}{advice}")
-    return value
-
-
-def _to_bool(value: object, _: object = None) -> bool:
-    if not isinstance(value, bool):
-        raise ValueError(f"true or false is needed, found {_is_a(value)}")
-    return value
-
-
-def _to_text(value: object, _: object = None) -> str:
-    if not isinstance(value, str):
-        raise ValueError(f"text in quotes is needed, found {_is_a(value)}")
-    return value.strip()
-
-
-def _to_address(value: object, _: object) -> Address:
-    return Address.parse(_to_text(value))
-
-
-def _to_path(value: object, kind: object) -> Path:
-    text, what = _to_text(value), "file" if kind == FilePath else "directory"
-    if not text or _INVISIBLE.search(text):
-        raise ValueError(f"a {what} is needed, found {_is_a(value)}")
-    if text.startswith(("~", "$")):
-        raise ValueError(f"{_is_a(text)} is not a full path: write it out, or ./{text} for a {what} of that name")
-    return Path(text)
-
-
-def _to_tls_use(value: object, _: object) -> TlsUse:
-    if value == "optional":
-        return "optional"
-    if not isinstance(value, bool):
-        raise ValueError(f'true or "optional" is needed, found {_is_a(value)}')
-    return value
-
-
-def _to_principal_rule(value: object, _: object) -> PrincipalRule:
-    if isinstance(value, str) and value.lstrip().startswith(("RULE:", "DEFAULT")):
-        check_rules(value)
-        return "subject" if value.strip() == "DEFAULT" else value.strip()
-    if value != "subject" and value != "cn":
-        raise ValueError(f'"subject" or "cn" is needed, or rules such as "RULE:…,DEFAULT", found {_is_a(value)}')
-    return str(value)
-
-
-def _to_number_between(kind: Any) -> Callable[[object, Any], int]:
-    bounds = cast(Between, get_args(kind)[1])
-    unit = f" {bounds.unit}" if bounds.unit else ""
-
-    def to_number(value: object, _: Any) -> int:
-        number = _to_int(value)
-        if number < bounds.least:
-            raise ValueError(f"{number} is too small, at least {bounds.least}{unit}")
-        if number > bounds.most:
-            raise ValueError(f"{number} is too large, at most {bounds.most}{unit}")
-        return number
-
-    return to_number
-
-
-def _to_text_of_form(kind: Any) -> Callable[[object, Any], str]:
-    form = cast(Form, get_args(kind)[1])
-
-    def to_text(value: object, _: Any) -> str:
-        text = _to_text(value)
-        if not re.fullmatch(form.pattern, text):
-            raise ValueError(f"{_is_a(text)} is not allowed: {form.words}")
-        return text
-
-    return to_text
-
-
-def _to_table(kind: type[attrs.AttrsInstance]) -> Callable[[object, Any], Any]:
-    from_dict = make_dict_structure_fn(kind, _CONVERTER, _cattrs_forbid_extra_keys=True)
-
-    def to_table(value: object, _: Any) -> Any:
-        if not isinstance(value, dict):
-            raise ValueError(f"a table is needed, found {_is_a(value)}")
-        return from_dict(value, kind)
-
-    return to_table
-
-
-def _is_tuple(kind: Any) -> bool:
-    origin: object = get_origin(kind)
-    return origin is tuple
-
-
-def _to_tuple(kind: Any) -> Callable[[object, Any], tuple[Any, ...]]:
-    item = get_args(kind)[0]
-    example = "{ id = …, address = … }" if item is VoterAddress else 'texts, ["…"],'
-
-    def to_tuple(value: object, _: Any) -> tuple[Any, ...]:
-        if not isinstance(value, list):
-            raise ValueError(f"an array of {example} is needed, found {_is_a(value)}")
-        if not value and item is VoterAddress:
-            raise ValueError("at least one voter is needed")
-        return tuple(_CONVERTER.structure(value, list[item]))  # type: ignore[valid-type]
-
-    return to_tuple
-
-
-def _is_annotated_with(mark: type) -> Callable[[Any], bool]:
-    return lambda kind: get_origin(kind) is Annotated and isinstance(get_args(kind)[1], mark)
-
-
-_CONVERTER = cattrs.Converter(detailed_validation=True)
-_CONVERTER.register_structure_hook(str, _to_text)
-_CONVERTER.register_structure_hook(bool, _to_bool)
-_CONVERTER.register_structure_hook(Address, _to_address)
-_CONVERTER.register_structure_hook(Path, _to_path)
-_CONVERTER.register_structure_hook_func(lambda kind: kind == FilePath, _to_path)
-_CONVERTER.register_structure_hook_func(lambda kind: kind == TlsUse | None, _to_tls_use)
-_CONVERTER.register_structure_hook_func(lambda kind: kind == PrincipalRule, _to_principal_rule)
-_CONVERTER.register_structure_hook_func(lambda kind: kind == bool | None, _to_bool)
-_CONVERTER.register_structure_hook_factory(_is_tuple, _to_tuple)
-_CONVERTER.register_structure_hook_factory(_is_annotated_with(Between), _to_number_between)
-_CONVERTER.register_structure_hook_factory(_is_annotated_with(Form), _to_text_of_form)
-_CONVERTER.register_structure_hook_factory(attrs.has, _to_table)
 
 
 # --- several tables together, faulty ones too as far as they can be read
@@ -479,7 +333,7 @@ def _readable_voters(document: Mapping[str, object]) -> list[VoterAddress | None
 
     def readable(entry: object) -> VoterAddress | None:
         try:
-            return _CONVERTER.structure(entry, VoterAddress)
+            return CONVERTER.structure(entry, VoterAddress)
         except (cattrs.BaseValidationError, ValueError):
             return None
 

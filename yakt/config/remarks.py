@@ -26,6 +26,9 @@ def notation_warnings(config: Config) -> Iterator[str]:
         yield f'"{config.node.data}" is treated as one directory name: a node has only one data directory @ $.node.data'
     if Sign.UNREACHABLE in config.controller.demote_brokers_on and not config.controller.detect_broker_crashes:
         yield '"unreachable" has no effect without detect_broker_crashes = true @ $.controller.demote_brokers_on'
+    for index, policy in enumerate(config.controller.topic_policies):
+        if ".*" in policy.topics + policy.excepted:
+            yield f'".*" matches only names that start with a dot: write "*" @ $.controller.topic_policies[{index}]'
     for table, principals in (("controller", config.controller.super_users), ("access", config.access.super_users)):
         for index, principal in enumerate(principals):
             if (remark := _of_principal(principal)) is not None:

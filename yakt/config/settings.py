@@ -10,6 +10,7 @@ import attrs
 
 from yakt.ids import NodeId
 from yakt.metadata.demotion import Sign
+from yakt.metadata.policies import TopicPolicy
 from yakt.net.address import Address
 from yakt.net.certificates import PrincipalRule
 
@@ -161,6 +162,8 @@ class ControllerConfig:
     """The signs of a degraded broker after which the active controller demotes it."""
     demotion_ms: _LongMilliseconds = 600_000
     """How long an automatic demotion lasts after the broker's last sign."""
+    topic_policies: tuple[TopicPolicy, ...] = ()
+    """Rules that requests about topics must keep."""
 
 
 @attrs.frozen

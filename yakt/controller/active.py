@@ -7,7 +7,6 @@ batches (`take_batches`), in the order of their offsets, and reported back with 
 
 import math
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from itertools import chain
 from typing import TypeAlias, cast
 
 import msgspec
@@ -16,7 +15,7 @@ from msgspec.structs import replace
 from yakt.controller.auto_demotion import AutoDemoter
 from yakt.controller.background import BackgroundWork
 from yakt.controller.crashes import CrashDetector
-from yakt.controller.decide import DECIDE
+from yakt.controller.decide import with_policies
 from yakt.controller.decision import Decision, DecisionContext, QuorumRecords, QuorumView
 from yakt.controller.delta import MetadataDelta
 from yakt.controller.heartbeats import is_routine, keep_alive, note_contact, open_sessions
@@ -121,6 +120,7 @@ class ActiveController:
             settings, self.sessions, new_uuid, random, next_offset, now, now_ms, jobs, self._demoter,
             quorum=quorum,
         )  # fmt: skip
+        self._decide = with_policies(settings)
         self._writer = RecordWriter(self.delta, self._context)
         self._origins = OriginTags(self._context)
         self._large_command: LargeCommand | None = None
@@ -196,7 +196,7 @@ class ActiveController:
                 self.sessions.note_contact(now, is_running=False)
             if options.if_offset is not None:
                 check_unchanged(self.delta, context.quorum, command, options.if_offset)  # type: ignore[arg-type]
-            decision = DECIDE[type(command)](self.delta, command, context)
+            decision = self._decide[type(command)](self.delta, command, context)
             records = decision.records
             if options.check or not isinstance(records, list) or len(records) + decision.implied > PIECE_RECORDS:
                 return self._continue(self._finish_in_pieces(decision, request, crc))
@@ -361,21 +361,25 @@ class ActiveController:
         ]
         return outcome
 
-    def _decide_each(self, batch: Batch, items: list[Decision | RefusedError]) -> Iterator[Sequence[Record]]:
+    def _decide_each(self, batch: Batch, items: list[Decision | RefusedError]) -> Iterator[Sequence[Record] | None]:
         """Decide command after command into `items`, and yield the records, which the caller must replay at once.
 
-        Raises RefusedError if they are too many.
+        None asks for a pause. Raises RefusedError if the records are too many.
         """
         count = 0
         for command in batch.commands:
+            records: list[Record] = []
             try:
-                decision = DECIDE[type(command)](self.delta, command, self._context)
+                decision = self._decide[type(command)](self.delta, command, self._context)
+                for part in decision.pieces:
+                    records += part
+                    if not part:
+                        yield None
             except RefusedError as refusal:
                 items.append(refusal.with_traceback(None))  # the traceback would keep every local variable alive
                 yield ()
                 continue
             assert decision.quorum is None  # control records are never part of a larger operation
-            records = [*chain(*decision.pieces)]
             count += len(records)
             if count > RECORDS_MAX:
                 raise too_many_records(count)

@@ -23,8 +23,10 @@ from yakt.controller import (
     warnings,
 )
 from yakt.controller.decision import Decision, DecisionContext
+from yakt.controller.policies import PolicyJudge
 from yakt.image.state import State
 from yakt.metadata import commands as c
+from yakt.metadata.settings import ControllerSettings
 
 Decide = Callable[[State, Any, DecisionContext], Decision]
 """A decision function must not change the state. It raises RefusedError to refuse the command."""
@@ -86,3 +88,28 @@ DECIDE: dict[type, Decide] = _DECIDE | {
     kind: _with_warning(_DECIDE[kind], warn) for kind, warn in warnings.WARN.items()
 }
 """By the class of the command."""
+
+JUDGED = frozenset(
+    {
+        c.CreateTopic, c.DeleteTopic, c.DeleteTopicById, c.AddPartitions, c.CreatePartition, c.DeletePartition,
+        c.ReassignPartition, c.SetConfigs, c.DeleteConfigs, c.AlterConfigs, c.SetFeatures,
+    }
+)  # fmt: skip
+"""The commands that topic policies can refuse. Enabling ELR is among them, because it sets min.insync.replicas.
+
+tests/controller/test_policies_hold.py lists all others, and fails for a command that is in neither list.
+"""
+
+
+def with_policies(settings: ControllerSettings) -> dict[type, Decide]:
+    """DECIDE, with the node's topic policies if it has any."""
+    if not settings.topic_policies:
+        return DECIDE
+    judge = PolicyJudge(settings).judge
+
+    def decide_and_judge(state: State, command: object, context: DecisionContext) -> Decision:
+        decision = DECIDE[type(command)](state, command, context)
+        judge(state, decision, context.origin.override_policy)
+        return decision
+
+    return DECIDE | dict.fromkeys(JUDGED, decide_and_judge)

@@ -80,6 +80,7 @@ def encode_tag(origin: Origin, count: int, crc: int = 0, answer: Pairs | None = 
                     crc,
                     answer,
                     origin.principal,
+                    origin.override_policy,
                 )
             ),
         )

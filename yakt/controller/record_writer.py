@@ -142,11 +142,12 @@ class RecordWriter:
         self._delta.skip(count, kraft_version)
 
     def replay_in_pieces(
-        self, parts: Iterable[Sequence[Record]]
+        self, parts: Iterable[Sequence[Record] | None]
     ) -> Generator[None, None, tuple[list[Record], list[bytes]]]:
         """Replay the records of a large operation part by part, and return them all with their values.
 
-        Other work gets its turn at each `yield`. Raises RefusedError for records that do not fit.
+        Other work gets its turn at each `yield`, and for each part that is None. Raises RefusedError for records that
+        do not fit.
         """
         context, delta = self._context, self._delta
         level = delta.metadata_version
@@ -156,6 +157,9 @@ class RecordWriter:
         pieces, changes_before = 0, len(delta)
         try:
             for part in parts:
+                if part is None:
+                    yield
+                    continue
                 for piece in divide_deletions(delta, context.next_offset, part):
                     encoded = [codec.encode(record, level) for record in part[piece]]
                     # Only new topics depend on where an operation starts, and those operations are never split.

@@ -17,7 +17,7 @@ from yakt.image.lookups import scram_credentials
 from yakt.image.state import State
 from yakt.metadata.acls import CLUSTER_NAME, CLUSTER_TYPE, OPERATIONS, RESOURCE_TYPE_NAMES, TOPIC_TYPE, host_of
 from yakt.metadata.answers import Answer, Pairs, Result, Row
-from yakt.metadata.permissions import DESCRIBE_CLUSTER, PERMISSIONS, ROW_NEEDS, Need, on_tokens_of
+from yakt.metadata.permissions import DESCRIBE_CLUSTER, OVERRIDE_POLICY, PERMISSIONS, ROW_NEEDS, Need, on_tokens_of
 from yakt.metadata.printable import as_word
 from yakt.metadata.properties import CHANGING
 from yakt.metadata.request import THIS_NODE, Origin, Request
@@ -156,6 +156,8 @@ class AccessRules(msgspec.Struct, frozen=True):
             for need in PERMISSIONS[type(request.command)].needs(request.command):
                 if not viewer.may(need):
                     return _forbidden(image, request.origin, need)
+            if request.origin.override_policy and not viewer.may(OVERRIDE_POLICY):
+                return _forbidden(image, request.origin, OVERRIDE_POLICY)
         return None
 
     def shown(self, image: MetadataImage, request: Request, result: Result) -> Result:

@@ -34,6 +34,11 @@ _IF_OFFSET = Option(
 )
 _BY = Option(key="by", type=Text(256), text="who is making the change; stored with its records for auditing")
 _REASON = Option(key="reason", type=Text(1024), text="why the change is made; stored with its records for auditing")
+_OVERRIDE_POLICY = Option(
+    key="override-policy",
+    type=Boolean(),
+    text="true: ignore the topic policies; needs ALTER on cluster/, and is stored with the records for auditing",
+)
 _READ = Option(
     key="read",
     type=Choice(("fresh", "local")),
@@ -63,12 +68,12 @@ def _by_key(*options: Option) -> Mapping[str, Option]:
 
 
 SHARED: Mapping[Kind, Mapping[str, Option]] = {
-    "write": _by_key(_REQUEST, _TIMEOUT, _CHECK, _IF_OFFSET, _FORWARD, _BY, _REASON),
+    "write": _by_key(_REQUEST, _TIMEOUT, _CHECK, _IF_OFFSET, _FORWARD, _BY, _REASON, _OVERRIDE_POLICY),
     "read": _by_key(_READ, _MIN, _AT, _TIMEOUT, _FORWARD),
     "node": _by_key(_TIMEOUT, _FORWARD),
     "connection": {},
 }
-ORIGIN_KEYS = frozenset({"request", "by", "reason"})
+ORIGIN_KEYS = frozenset({"request", "by", "reason", "override-policy"})
 """The options that are fields of an Origin; the others are fields of Options."""
 
 

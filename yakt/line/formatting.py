@@ -30,7 +30,8 @@ def format_request(request: Request) -> bytes:
     Client name and address of the origin are not part of a line. Raises ValueError if no line stands for the command.
     """
     write, origin = _writer(type(request.command)), request.origin
-    has_common_options = request.options != DEFAULT_OPTIONS or origin.request or origin.by or origin.reason
+    has_origin_options = origin.request or origin.by or origin.reason or origin.override_policy
+    has_common_options = request.options != DEFAULT_OPTIONS or has_origin_options
     if write is not None and (line := write(request.command)) is not None:
         if has_common_options:
             line = " ".join([line, *_common_options(COMMANDS.of(type(request.command))[0], request)])

@@ -247,6 +247,8 @@ def on_tokens_of(owner: str) -> Need:
 
 
 DESCRIBE_CLUSTER = on_cluster("DESCRIBE")
+OVERRIDE_POLICY = on_cluster("ALTER")
+"""What `override-policy=true` needs, besides the permissions of its command."""
 
 ROW_NEEDS: Mapping[str, Callable[[Pairs], Need | None]] = {
     "topic": lambda pairs: on_topic("DESCRIBE", str(pairs["name"])),

@@ -26,6 +26,8 @@ class Origin(msgspec.Struct, frozen=True, gc=False):
     login: bytes = b""
     """Stands for the credentials that the client's password was checked against; empty without a password. A request is
     refused if they are no longer those of the user. This is not kept in the log."""
+    override_policy: bool = False
+    """Whether the sender asks for an exception from the topic policies."""
 
 
 NO_ORIGIN = Origin()

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 
 import attrs
 
+from yakt.metadata.policies import TopicPolicy
+
 
 @attrs.frozen(kw_only=True)
 class ControllerSettings:
@@ -35,6 +37,7 @@ class ControllerSettings:
     """The signs after which a broker is demoted automatically."""
     demotion_ms: int = 600_000
     """How long an automatic demotion lasts after the last sign."""
+    topic_policies: tuple[TopicPolicy, ...] = ()
     requires_login: bool = False
     super_users: frozenset[str] = frozenset()
     """With `requires_login`, brokers that are not super users need an ACL. Only warnings depend on these two."""

@@ -70,6 +70,7 @@ class OriginTag(msgspec.Struct, frozen=True, gc=False):
     crc: int = 0
     answer: Pairs | None = None
     principal: str = ""
+    override_policy: bool = False
 
 
 class RegistrationTag(msgspec.Struct, frozen=True, gc=False):
@@ -147,6 +148,7 @@ _ORIGIN = struct_of(
     crc=field(UINT32, tag=0),
     answer=field(_ANSWER, tag=1),
     principal=field(STRING, tag=2),
+    override_policy=field(BOOL, tag=3),
 )
 _REGISTRATION = struct_of(RegistrationTag, changes=INT32, session_ms=OPTIONAL(INT64), protocol=NULLABLE_STRING)
 _IMAGE_HASH = struct_of(ImageHashTag, form=INT8, end_offset=INT64, hash=UINT64, optional=field(OPTIONAL(INT64), tag=0))

@@ -15,7 +15,7 @@ from yakt.queries.explain import duration
 from yakt.wire.batch import timestamp_ms
 from yakt.wire.control import describe_control, kind_of_control, plain_control
 
-WHO = ("principal", "by", "reason", "client", "request", "address")
+WHO = ("principal", "by", "reason", "client", "request", "address", "override_policy")
 """The keys that say who sent a command, and why."""
 SAY = "say"
 """The key of a control record's description in words."""

@@ -78,7 +78,8 @@ def settings_hash(controller: ControllerConfig) -> Uuid:
     default = ControllerConfig()
     said = {key: value for key, value in attrs.asdict(controller).items() if value != getattr(default, key)}
     lines = [
-        f"{key}={sorted(set(value)) if isinstance(value, tuple) else value}" for key, value in sorted(said.items())
+        f"{key}={sorted(set(value), key=str) if isinstance(value, tuple) else value}"
+        for key, value in sorted(said.items())
     ]
     return Uuid(hashlib.sha256("\n".join(lines).encode()).digest()[:16])
 

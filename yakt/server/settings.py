@@ -85,6 +85,7 @@ def controller_settings(config: Config) -> ControllerSettings:
         topic_deletion=config.controller.topic_deletion,
         demote_brokers_on=frozenset(config.controller.demote_brokers_on),
         demotion_ms=config.controller.demotion_ms,
+        topic_policies=config.controller.topic_policies,
         requires_login=config.access.required,
         super_users=config.super_users,
         preferred_election_interval_s=(

@@ -177,6 +177,8 @@ def _describe_change(row: ReplyLine) -> str:
     login = pairs.get("by_principal" if row.name == "acl" else "principal")
     who = " as ".join(str(name) for name in (pairs.get("by"), login) if name) or pairs.get("client")
     origin = ": ".join(str(part) for part in (who and f"by {who}", pairs.get("reason")) if part)
+    if pairs.get("override_policy"):
+        origin = ", ".join(filter(None, (origin, "overriding the topic policies")))
     time_ms = pairs.get("time")
     when = local_time(time_ms, with_ms=False) if isinstance(time_ms, int) else "at an unknown time"
     return f"{when}  {pairs['say']}" + (f" ({origin})" if origin else "")

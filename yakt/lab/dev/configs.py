@@ -11,6 +11,7 @@ from typing import Any
 import attrs
 
 from yakt.config.file import load_config
+from yakt.config.policies import as_table
 from yakt.config.settings import (
     AccessConfig,
     ClusterConfig,
@@ -24,6 +25,7 @@ from yakt.config.settings import (
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
 from yakt.lab.broker.options import BrokerListener, listener_ports
+from yakt.metadata.policies import TopicPolicy
 from yakt.net.address import Address
 from yakt.server.http_packages import install_command
 
@@ -158,6 +160,7 @@ _NEWER_CONTROLLER_KEYS = (
     "detect_broker_crashes",
     "leader_rebalance_interval_ms",
     "topic_deletion",
+    "topic_policies",
 )
 """Keys that nodes of earlier releases do not know, and that are left out while they have their defaults."""
 
@@ -187,6 +190,10 @@ def _format_value(value: object) -> str:
             return json.dumps(str(value), ensure_ascii=False)
         case tuple():
             return "[" + ", ".join(map(_format_value, value)) + "]"
+        case TopicPolicy():
+            return _format_value(as_table(value))
+        case dict():
+            return "{ " + ", ".join(f"{_format_value(key)} = {_format_value(one)}" for key, one in value.items()) + " }"
         case VoterAddress(id=node_id, address=address):
             return f"{{ id = {node_id}, address = {_format_value(address)} }}"
         case _:

@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 
 import trio
 
-from yakt.client.units import parse_size
 from yakt.config.arguments import parsed_by
+from yakt.metadata.units import parse_size
 from yakt.ops.brokers.admin import Admin
 from yakt.ops.reassign.disk_arguments import add_max_disk_use
 from yakt.ops.reassign.executor.applying import Application

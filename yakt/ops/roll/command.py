@@ -10,10 +10,10 @@ import trio
 
 from yakt.client.exit_status import DONE, REFUSED, TROUBLE, UNKNOWN
 from yakt.client.output import complain
-from yakt.client.units import parse_duration_ms
 from yakt.config.arguments import parsed_by
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
+from yakt.metadata.units import parse_duration_ms
 from yakt.ops.brokers.broker_links import ContactLost, Unreachable
 from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments, open_links
 from yakt.ops.brokers.liveness import Prober

@@ -18,6 +18,7 @@ from yakt.queries.explain import degraded
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool, id_list
 from yakt.queries.explain.context import ExplainContext
 from yakt.queries.explain.offline import explain_offline, unflushed
+from yakt.queries.explain.policies import explain_policies
 from yakt.queries.explain.reassigning import draining
 from yakt.queries.explain.replicas import (
     DIRECTORY_OFFLINE,
@@ -95,6 +96,7 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
         yield Finding(
             "Its leader was elected while it was out of sync, and has not finished its recovery: records may be lost."
         )
+    yield from explain_policies(state, context, row.topic)
     if context.has_log:
         yield Finding(f"It last changed {context.describe_offset(row.offset)}.")
         yield Lookup(f"HISTORY {row.name} say=true")

@@ -1,0 +1,63 @@
+"""Policies from the nodes' files apply at a follower's ports, and an override is forwarded and recorded."""
+
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+import attrs
+import pytest
+
+from tests.controller.cluster import Cluster
+from tests.node.cluster import parse
+from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
+from tests.support.policies import policies_of
+from yakt.image.access import AccessRules
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs
+from yakt.metadata import request
+
+
+def delete(url):
+    urlopen(Request(url, method="DELETE"), timeout=HANGS_S).close()
+
+
+def test_an_override_needs_alter_on_the_cluster():
+    cluster = Cluster()
+    origin = request.Origin(principal="User:a", override_policy=True)
+    deletion = request.Request(parse("TOPIC DELETE t").command, origin)
+    cluster.do(parse("ACL ADD topic/t principal=User:a operation=ALL").command)
+    refusal = AccessRules(frozenset()).refusal(cluster.image, deletion)
+    assert "ALTER cluster/" in refusal.message
+    cluster.do(parse(refusal.hint).command)
+    assert AccessRules(frozenset()).refusal(cluster.image, deletion) is None
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+async def test_a_follower_refuses_by_line_and_by_http_until_the_policy_is_overridden(tmp_path):
+    configs = map(steady, dev_configs(tmp_path, nodes=3, base_port=0))
+    configs = [
+        attrs.evolve(one, controller=attrs.evolve(one.controller, topic_policies=policies_of())) for one in configs
+    ]
+    async with open_cluster(configs, tmp_path, print) as cluster:
+        for node_id in cluster.nodes:
+            cluster.start(node_id)
+        await cluster.wait_serving()
+        follower = cluster.node((await leader_of(cluster, cluster.node(1))).id % 3 + 1)
+        for broker_id in (11, 12, 13):
+            await ok(follower, f"BROKER REGISTER {broker_id} host=b port=9092 session=3600000 alive=true")
+        for name in ("payments.a", "payments.b"):
+            await ok(follower, f"TOPIC CREATE {name} replication=3")
+        assert "POLICY_VIOLATION" in str(await ask(follower, "TOPIC DELETE payments.a"))
+        await ok(follower, "TOPIC DELETE payments.a override-policy=true")
+
+        url = f"http://{follower.config.http.listen}/v1/topics/payments.b"
+        with pytest.raises(HTTPError) as refused:
+            delete(url)
+        with refused.value:
+            assert b"it cannot be deleted" in refused.value.read()
+        delete(f"{url}?override-policy=true")
+
+        for name in ("payments.a", "payments.b"):
+            rows, _ = await ask(follower, f"HISTORY topic/{name}")
+            assert [row.pairs["override_policy"] for row in rows if "override_policy" in row.pairs] == [True]
+        cluster.kill_all()
