@@ -127,7 +127,7 @@ async def roll_under_writes(directory, servers, nursery, bootstrap, *options):
         server.start(nursery)  # The roll has to wait for the start by itself.
         restarted.append(server_id)
 
-    with Rolls(directory, by_id, "--bootstrap-server", bootstrap.split(",")[0], *options) as rolls:
+    with Rolls(directory, by_id, "--bootstrap-server", bootstrap.split(",")[0], "--canary", "2", *options) as rolls:
         await writer.write_to_each_partition()
         async with trio.open_nursery() as writing:
             writing.start_soon(writer.keep_sending)

@@ -48,6 +48,20 @@ def test_all_servers_restart_once_and_get_their_leaderships_back(cluster, rolls)
     assert {"ends: 11 127.0.0.1 broker", "ends: 2 127.0.0.1 controller"} <= {*rolls.errors.splitlines()}
 
 
+def test_roll_and_reassign_finish_while_a_broker_is_demoted(cluster, rolls, tmp_path):
+    cluster.create_topic("moved", assignment=[[12, 13, 14]])
+    cluster.client.ask("BROKER DEMOTE", 11)
+    (plan := tmp_path / "plan.json").write_text(
+        '{"partitions":[{"topic":"moved","partition":0,"replicas":[11,12,13]}]}'
+    )
+    assert cli.main(["reassign", "apply", str(plan), "--throttle", "none", "--raw", *rolls.options]) == 0
+    assert rolls.run(cluster.stop, "--only", "11,12", start=cluster.start) == 0
+    assert (rolls.values("canary", "ids"), rolls.values("restarted", "unelected")) == ([[12]], [0, 0])
+    assert (rolls.values("restarted", "elected")[0], cluster.partition("moved").leader) == (0, 13)
+    cluster.client.ask("BROKER PROMOTE", 11)
+    cluster.client.ask("TOPIC DELETE", "moved")
+
+
 def test_repeated_ids_accumulate(rolls):
     assert rolls.run(pytest.fail, "--only", "11", "--only", "12,13", "--dry-run") == 0
     assert rolls.values("round", "ids") == [[11], [12], [13]]
