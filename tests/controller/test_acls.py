@@ -15,6 +15,7 @@ from yakt.metadata import commands as c
 from yakt.metadata import queries as q
 from yakt.metadata import records as r
 from yakt.metadata.acls import MATCH, Acl, AclFilter
+from yakt.metadata.request import Request
 from yakt.queries.answer import answer
 from yakt.queries.in_words import in_words
 
@@ -192,3 +193,14 @@ def test_the_index_selects_what_each_filter_matches():
     filters.append(AclFilter(id=existing[5].id))
     expected = [(number, one.id) for number, wanted in enumerate(filters) for one in existing if wanted.matches(one)]
     assert sorted((number, one.id) for number, one in filter(None, select_acls(existing, filters))) == expected
+
+
+@pytest.mark.parametrize("steps", [1, 3])
+def test_a_deletion_pauses_between_pieces_and_skips_nothing(monkeypatch, steps):
+    monkeypatch.setattr("yakt.controller.acls.PIECE_STEPS", steps)
+    cluster = Cluster()
+    cluster.do(c.AddAcls(tuple(acl(f"t{number}") for number in range(30))))
+    request, pauses = Request(c.DeleteAcls((AclFilter(),))), 0
+    while (outcome := cluster.active.submit(request, cluster.now, cluster.now_ms)) is None:
+        pauses += 1
+    assert (outcome.result.pairs["deleted"], pauses >= 30 // steps) == (30, True)

@@ -6,6 +6,7 @@ import pytest
 
 from tests.controller.cluster import SESSION_S
 from tests.controller.probed_brokers import ACCEPTED, REFUSED, UNKNOWN, Broker, World
+from yakt.controller import crashes
 from yakt.controller.crashes import PortState
 from yakt.metadata.commands import HeartbeatBroker
 
@@ -214,3 +215,31 @@ def test_after_a_failover_probes_are_bounded_and_those_that_hang_do_not_delay_a_
     assert world.fenced() == {59}
     world.run(5)
     assert 0 < sum(probe.state is PortState.OPEN for probe in world.probes) <= 3 * 120
+
+
+def test_a_broker_with_too_many_ports_is_not_probed():
+    world = World(0)
+    for number in (0, 1):
+        world.brokers.append(Broker(number, f"host{number}", tuple(range(1, crashes.PORTS_MAX + 1 + number))))
+        world.start(world.brokers[-1])
+    world.run(1)
+    assert {probe.broker_id for probe in world.probes} == {0}
+
+
+def test_a_port_that_was_unreachable_for_long_is_watched_again_after_the_longest_pause(monkeypatch):
+    monkeypatch.setattr(crashes, "RETRY_MAX_S", 2)
+    world = World(2)
+    world.answer(world.brokers[0], REFUSED)
+    world.run(7)
+    world.answer(world.brokers[0], ACCEPTED)
+    world.run(2)
+    assert world.detector.watched_ports(0) == [9000, 19000]
+
+
+def test_brokers_that_were_registered_by_hand_do_not_raise_the_limit_of_early_fencing():
+    world = World(3, hosts=1)
+    world.cluster.broker(50)
+    world.run(1)
+    world.crash(*world.brokers[:2])
+    world.wait(0.1)
+    assert len(world.early) == 1

@@ -4,7 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from tests.controller.cluster import Cluster
-from yakt.controller.image_hashes import PIECE_ROWS, differing_configs
+from yakt.controller.delta import MetadataDelta
+from yakt.controller.image_hashes import PIECE_ROWS, ImageHashes, differing_configs
 from yakt.errors import ReplayError
 from yakt.image import snapshot
 from yakt.metadata import records as r
@@ -118,3 +119,16 @@ def test_nodes_end_up_with_all_configs_once_each_that_reports_a_difference_has_l
     assert one.hash == other.hash
     assert differing_configs(one, 1) == differing_configs(other, 2) == []
     assert lead(cluster, one, other) == 0
+
+
+def test_a_config_that_is_changed_between_two_pieces_is_not_set_back(cluster, monkeypatch):
+    monkeypatch.setattr("yakt.controller.image_hashes.PIECE_ROWS", 1)
+    cluster.write(*(added := [replace(ADDED, resource_name=f"g{number}") for number in range(3)]))
+    delta = MetadataDelta(from_snapshot(cluster.image))
+    hashes = ImageHashes(delta, 0.0)
+    hashes.share_piece()
+    delta.replay(delta.end_offset, [replace(record, value="9") for record in (ADDED, *added)])
+    shared = []
+    while hashes.is_sharing:
+        shared += hashes.share_piece()
+    assert {record.value for record in shared if getattr(record, "name", "") == ADDED.name} == {"9"}

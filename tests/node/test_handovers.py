@@ -198,3 +198,29 @@ def test_a_snapshot_keeps_the_handovers():
     image = cluster.elect().driver.loader.image
     loaded = snapshot.load([list(snapshot.records(image))], image.end_offset, image.epoch)
     assert loaded.handovers.get(0) == Handovers(silent=(1,), reached=(1,))
+
+
+def test_a_voter_that_brokers_could_not_reach_before_is_tried_last():
+    cluster = started()
+    transfer(cluster, 2)
+    run(cluster, SESSION_S + 5, BROKERS, unreachable={2})
+    assert run(cluster, SESSION_S + 5, BROKERS, unreachable={1, 2}) == ([1, 3], set())
+
+
+def test_the_last_leader_fences_dead_brokers_itself_if_the_first_has_died():
+    cluster = started()
+    assert run(cluster, SESSION_S + 3)[0] == [1, 2]
+    cluster.kill(cluster.nodes[1])
+    assert run(cluster, 2 * SESSION_S) == ([2, 3], {11, 12})
+
+
+def test_a_handover_waits_until_its_record_is_committed():
+    cluster = started()
+    leader = cluster.elect()
+    image, core = leader.driver.loader.image, leader.driver.core
+    cluster.run(SESSION_S - 0.2)
+    for follower in cluster.others(leader):
+        follower.holds_flushes = True
+    cluster.run(1, until=lambda: core.log_end_offset > image.end_offset)
+    assert leader.driver.loader.active.delta.handovers.get(0).silent == (1,)
+    assert core.quorum.role.transfer is None

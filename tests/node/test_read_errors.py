@@ -12,6 +12,7 @@ from tests.support.failing_disk import OTHER_DISK_ERRORS
 from yakt.errors import ReadError, RefusedError
 from yakt.node import failed_fetches, snapshots
 from yakt.node.snapshots import parse_snapshot_id, read_part
+from yakt.raft.events import TransferRequested
 from yakt.repair.identity import may_be_damage
 from yakt.storage import format as fmt
 from yakt.storage.disk import Space
@@ -121,6 +122,16 @@ async def test_the_leadership_reaches_the_only_voter_that_can_read_its_log():
     async with scrubbing(*nodes) as run:
         await run(13)
     assert (cluster.elect().id, has_caught_up(cluster)) == (5, True)
+
+
+async def test_another_voter_is_asked_if_a_handover_fails(monkeypatch):
+    cluster, (leader, *_) = await with_lagging_follower(4)
+    leader.fail(errno.ESTALE, "read", suffix=FIRST_SEGMENT)
+    take = leader.node.driver.take
+    monkeypatch.setattr(leader.node.driver, "take", lambda event: event == TransferRequested(3) or take(event))
+    async with scrubbing(leader) as run:
+        await run(8)
+    assert cluster.elect().id == 4
 
 
 async def test_handovers_end_if_no_voter_can_read_its_log_and_are_tried_again_in_a_later_incident(monkeypatch):

@@ -1,14 +1,17 @@
 """How soon and how fast the scrubber's own tasks work, also on large files and on a disk that keeps failing."""
 
 import errno
+from types import SimpleNamespace
 
 import pytest
 import trio
 
 from tests.node.cluster import Cluster
 from tests.node.scrubbed import Scrubbed, check_start, scrubbing, with_history, write
+from tests.storage.directories import data, flush, take_snapshot
 from yakt.node.scrubber import PIECE_BYTES, READ_BYTES, STOP_S
 from yakt.storage import format as fmt
+from yakt.storage.damage import FileDamage
 from yakt.storage.disk import Space
 from yakt.storage.room import FREE_BYTES_MIN
 
@@ -149,3 +152,76 @@ async def test_records_that_this_release_has_skipped_are_never_trimmed():
     await one.find_and_repair()
     assert "use a newer release" in one.scrubber.troubles()[0].text
     assert (one.store.start_offset, one.scrubber.repairs) == (0, 1)
+
+
+async def test_an_old_snapshot_that_was_cut_off_before_the_start_is_found():
+    one = await with_history()
+    name = one.names(".checkpoint")[0]
+    one.damage(name, "truncated")
+    check_start(one.node)
+    assert await Scrubbed(one.node).find() == [name]
+
+
+async def test_a_step_is_not_carried_out_if_its_snapshot_is_found_damaged_in_the_meantime():
+    one = await with_history()
+    one.damage(one.names(".log")[0], "bit")
+    await one.find()
+    snapshots = one.names(".checkpoint")
+
+    def space():
+        for name in snapshots:
+            one.store.damage.report(FileDamage(name, "found by a fetch"))
+        return Space(1 << 30, FREE_BYTES_MIN)
+
+    one.files.space = space
+    await one.scrubber.repair()
+    assert one.store.start_offset == 0
+
+
+async def test_a_file_that_is_being_synced_stays_open_during_its_repair():
+    one = await with_history()
+    probe = one.node.driver.begin_probe()
+    [handle] = [handle for handle, name in one.files._names.items() if name == fmt.HIGH_WATERMARK]
+    one.damage(fmt.HIGH_WATERMARK, "bit")
+    await one.find_and_repair()
+    one.files.sync(handle)
+    one.node.driver.flushed(probe)
+    assert (one.scrubber.repairs, handle in one.files._names) == (1, False)
+
+
+async def test_records_that_await_their_flush_are_not_left_unsynced_in_a_damaged_segment():
+    one = await with_history()
+    store = one.store
+    store.append([data(store.end_offset, one.node.driver.core.epoch)])
+    name = store.files.active_segment
+    written = one.files.content(name)
+    store.files.roll()
+    assert flush(store) == store.end_offset
+    one.files.crash(lambda _: 0)
+    assert one.files.content(name) == written
+
+
+async def test_a_rewritten_snapshot_is_served_although_its_batches_differ():
+    one = await with_history()
+    snapshot_id = one.snapshots.applied_id()
+    take_snapshot(one.store, snapshot_id.offset, snapshot_id.epoch)
+    assert await one.snapshots.count_records(snapshot_id) == 3
+    one.store.read_snapshot(snapshot_id, 0, 1000)
+    name, rewrites = fmt.snapshot_name(snapshot_id), []
+    one.snapshots.on_rewritten = lambda: rewrites.append(name)
+    one.damage(name, "bit")
+    await one.find_and_repair()
+    assert one.store.read_snapshot(snapshot_id, 300, 100) == one.files.content(name)[300:400]
+    assert (await one.snapshots.count_records(snapshot_id) > 3, rewrites) == (True, [name])
+
+
+async def test_no_snapshot_is_written_into_a_directory_that_was_moved(nursery):
+    one = await with_history()
+    one.files.unlock()
+    await one.find()
+    before = one.store.snapshots
+    one.snapshots.settings = SimpleNamespace(snapshot_bytes=1, snapshot_interval_ms=1)
+    nursery.start_soon(one.snapshots.run)
+    one.snapshots.request()
+    await trio.sleep(3)
+    assert one.store.snapshots == before

@@ -3,6 +3,7 @@
 import errno
 import itertools
 import tracemalloc
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -273,6 +274,63 @@ def test_the_power_may_fail_before_any_operation(kept):
         assert node.start().attempt(*[peer] * (not is_announced))
         assert (node.batches, node.store.recovered.epoch) == (peer.batches, 6)
     assert operations > 30
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("durable", ["", fmt.LOG_DIRECTORY, exchange.DAMAGED_DIRECTORY])
+def test_one_directory_may_reach_the_disk_before_the_others_even_after_a_second_crash(durable):
+    peer = stopped(2).start()
+    for operations, further in itertools.product(range(30), (0, 3)):
+        node = flipped(stopped(1), 20)
+        damaged = {node.disk.content(name) for name in files(node, ".log")}
+        for count in (operations, further):
+            node.disk.cut_after = node.disk.operations + count
+            with suppress(PowerCut):
+                node.start().attempt(peer)
+            node.disk.end_process()
+        if node.disk.list(durable):
+            node.disk.sync_directory(durable)
+        node.disk.crash(lambda _: 0)
+        is_exchanged = exchange.announced_exchange(node.disk) or not files(node, exchange.STAGED)
+        assert is_exchanged or damaged == {node.disk.content(name) for name in files(node, ".log")}
+        assert node.start().attempt(peer)
+        assert node.batches == LOG
+
+
+def test_only_the_old_files_of_the_last_repair_are_kept_and_they_are_durable():
+    node, peer = stopped(1), stopped(2).start()
+    for index in (2, 20):
+        name, _ = node.disk.place_of(LOG[index])
+        assert flipped(node, index).attempt(peer)
+        node.disk.crash(lambda _: 0)
+        assert sorted(node.disk.list(exchange.DAMAGED_DIRECTORY)) == [Path(name).name, Path(fmt.EPOCH_CHECKPOINT).name]
+
+
+def test_nothing_is_taken_from_a_peer_whose_log_has_changed_since_its_offer():
+    offer, _ = stopped(2).start().supply()
+    _, source = stopped(2, LOG[:11] + epoch_batches(20, 7, [2] * 15)).start().supply()
+    outcome = flipped(stopped(1), 20).repair.attempt({2: (offer, source)}, may_lose_history=True)
+    assert not isinstance(outcome, Repaired)
+
+
+def test_a_snapshot_that_arrives_damaged_is_fetched_from_the_next_peer():
+    node = flipped(stopped(1, snapshots=()), 2)
+    first, second = (flipped(stopped(node_id, snapshots=(9,)), 2) for node_id in (2, 3))
+    first.disk.flip(files(first, ".checkpoint")[0], 70)
+    assert node.attempt(first, second)
+    assert (node.outcome.plan.download.node, node.batches) == (3, LOG[9:])
+
+
+def test_only_the_nodes_own_directory_is_repaired_and_a_configured_voter_means_that_it_is_not_alone():
+    repair = flipped(stopped(1, voters=(1,)), 2).repair
+    assert identity_for_repair(repair.files, CLUSTER, 2) is identity_for_repair(repair.files, "other", 1) is None
+    assert (repair.is_alone, repair.identity.is_alone(repair.remains, {2: "host:1"})) == (True, False)
+
+
+def test_a_damaged_announcement_is_not_carried_out():
+    disk = stopped(1).disk
+    disk.put(fmt.RECOVERY_POINT, exchange.format_exchange(exchange.Exchange(140, (), ())).replace(b"140", b"141"))
+    assert exchange.announced_exchange(disk) is None
 
 
 def test_the_announcement_is_as_specified():

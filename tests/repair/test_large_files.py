@@ -11,6 +11,7 @@ from yakt.errors import StorageError
 from yakt.repair.attempt import Repaired
 from yakt.repair.damaged_file import BLOCK_BYTES, DamagedFile
 from yakt.repair.outline import CHUNK_BYTES
+from yakt.repair.own_outline import own_offer
 from yakt.repair.sources import StoreSource
 from yakt.repair.staging import SPARE_BYTES
 from yakt.storage import format as fmt
@@ -86,3 +87,9 @@ def test_only_the_unreadable_blocks_of_a_file_are_lost():
     disk.fail = lambda *_: OSError(errno.ENOMEM, "no damage")
     with pytest.raises(StorageError, match="no damage"):
         file.read(0, 1)
+
+
+def test_a_single_batch_after_a_full_chunk_is_offered_even_without_the_epoch_checkpoint():
+    remains = damaged([5]).remains
+    remains.checkpoint = None
+    assert [span.end for span in own_offer(remains).spans] == [LOG[4].end_offset, LOG[-1].end_offset]

@@ -5,11 +5,15 @@ from msgspec.structs import replace
 
 from tests.repair.disks import Node, epoch_batches
 from tests.storage.directories import data, leader_change, replica
+from yakt.batch import KRaftVersion, RecordBatch, Voter, Voters
 from yakt.repair import own_outline
 from yakt.repair.outline import Offer, Outline, Span
 from yakt.repair.plan import best_plan, leader_outline, supplies_for
 from yakt.repair.remains import Remains
 from yakt.repair.survey import survey
+from yakt.storage.format import snapshot_name
+from yakt.wire.batch import seal_control
+from yakt.wire.snapshot import SnapshotEncoder
 
 LOG = [*epoch_batches(0, 1, [2, 2]), *epoch_batches(5, 3, [2, 2])]
 SPANS = (Span(0, 5, 1), Span(5, 10, 3))
@@ -124,3 +128,12 @@ def test_history_counts_before_the_nodes_own_log_and_that_before_less_copying():
     assert best_plan(1, remains, [diverged, leaders], offers).outline == leaders
     assert best_plan(1, remains, [diverged], offers).download is None
     assert [list(supplies_for(1, outline, offers)) for outline in (OUTLINE, leaders)] == [[1, 3, 2], [3, 2]]
+
+
+def test_the_voters_of_the_log_replace_the_older_ones_of_a_snapshot():
+    old, new = (Voters(tuple(Voter(one, bytes([one]) * 16, ()) for one in ids)) for ids in ((1, 2), (1, 2, 4)))
+    disk = Node(1, [*LOG, RecordBatch(10, 3, 1, *seal_control((new,), 0), (new,))]).write().disk
+    encoder = SnapshotEncoder(3, 0)
+    disk.put(snapshot_name(replica(3, 8)), encoder.header(KRaftVersion(1), old) + encoder.footer())
+    remains = survey(disk, 3)
+    assert (len(remains.snapshots), remains.voters, remains.voters_offset) == (1, new, 10)
