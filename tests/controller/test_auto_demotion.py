@@ -141,6 +141,20 @@ def test_a_leader_may_remain_alone_after_the_delay():
     assert fleet.change_isr(0, 0) == 0
 
 
+@pytest.mark.parametrize("sign", ["unreachable", "stalled"])
+@pytest.mark.parametrize("fault", ["listener", "disk", "cut off"])
+def test_followers_stay_electable_while_their_leader_is_about_to_show_an_enabled_sign(fault, sign):
+    fleet = Fleet(on=(sign,))
+    is_enabled = FAULTS[fault] == sign
+    fleet.fail(0, fault)
+    fleet.run(7)
+    assert not fleet.signs
+    assert fleet.change_isr(0, 0) == (INELIGIBLE_REPLICA if is_enabled else 0)
+    assert fleet.change_isr(1, 1) == 0
+    fleet.run(12)
+    assert fleet.takes_writes == is_enabled
+
+
 def test_a_leader_that_asks_rarely_is_not_refused_for_ever():
     fleet = Fleet()
     codes = []

@@ -23,6 +23,10 @@ SHRINK_DELAY_S, in which the other leaders can report. This is safe for acks=all
 high watermark waits for the whole old ISR. It also costs those producers nothing, because it applies only where a lone
 leader would be under min ISR. The error is INELIGIBLE_REPLICA, the only one after which a broker asks again later. The
 request itself is never taken as a sign: if both followers hang, it comes from the only healthy broker.
+
+A leader that appended a record just before it became unreachable or stalled makes the same request, and with a short
+replica.lag.time.max.ms, it does so before its sign is complete. So without `dropped`, the request is still delayed if
+the leader shows the beginning of an enabled sign.
 """
 
 import math
@@ -114,7 +118,8 @@ class AutoDemoter:
 
     def delays_shrink(self, row: PartitionRow, now: Instant, is_dry_run: bool) -> bool:
         """Whether to refuse the request of a partition's leader to remain alone in the ISR."""
-        if Sign.DROPPED not in self._settings.demote_brokers_on:
+        expected = {Sign.DROPPED, *self.detector.beginning_signs(row.leader, now, self.crashes)}
+        if self._settings.demote_brokers_on.isdisjoint(expected):
             return False
         active = [broker for broker in map(self._state.brokers.get, row.replicas) if broker and broker.active]
         if not 2 <= Minimums(self._state, self._settings.min_insync_replicas).of(row) < len(active):

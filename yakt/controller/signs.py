@@ -33,6 +33,7 @@ from yakt.ids import Instant
 from yakt.image.demotion import degraded_brokers
 from yakt.image.partition_counts import PartitionCounts
 from yakt.image.state import State
+from yakt.metadata.demotion import Sign
 from yakt.metadata.rows import TOPIC_CONFIG, BrokerSigns, PartitionRow
 
 FAILURES_MIN = 7
@@ -146,6 +147,16 @@ class SignDetector:
                     )
                 )
         return found
+
+    def beginning_signs(self, broker_id: int, now: Instant, crashes: CrashDetector | None) -> set[Sign]:
+        """Which of *stalled* and *unreachable* the broker is, or will soon be if nothing changes."""
+        signs = set()
+        known = self.evidence.get(broker_id)
+        if known is not None and known.fetched_at is not None and not known.is_fetching(self._sessions.clock(now)):
+            signs.add(Sign.STALLED)
+        if crashes is not None and max(crashes.failing_ports(broker_id).values(), default=0) >= FAILURES_SUSPECT:
+            signs.add(Sign.UNREACHABLE)
+        return signs
 
     def _judge_fetches(self, known: Evidence, clock: float) -> None:
         if known.fetched_at is not None and not known.is_fetching(clock):
