@@ -95,7 +95,9 @@ def test_the_lowest_versions_of_the_dependencies(tmp_path: Path) -> None:
     """No node started with msgspec 0.18.0, and with Trio 0.25 streamed HTTP responses ended in a TypeError."""
     lowest = [re.sub(r">=([\d.]+)", r"==\1", requirement) for requirement in REQUIREMENTS]
     assert all("==" in requirement for requirement in lowest), "each requirement needs a lower bound"
-    check_environment(sys.executable, lowest, (*TESTS, "tests/main_commands.py", "tests/lab/broker/test_compaction.py"), tmp_path)
+    check_environment(
+        sys.executable, lowest, (*TESTS, "tests/main_commands.py", "tests/lab/broker/test_compaction.py"), tmp_path
+    )
 
 
 @pytest.mark.skipif(NEWEST_PYTHON is None, reason="PATH has no newer Python than this one")

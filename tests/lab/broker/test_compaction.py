@@ -3,6 +3,7 @@
 import random
 from types import SimpleNamespace
 
+import attrs
 import pytest
 import trio
 
@@ -185,3 +186,29 @@ def test_what_is_compressed_decompresses(codec):
     for size in (*range(1, 80), 269, 270, 271, 40_000):
         data = chance.randbytes(size) + bytes(size) + chance.randbytes(3) * size
         assert compression.unpack(codec, compression.pack(codec, data)) == data
+
+
+async def test_malformed_records_do_not_break_a_compaction():
+    chance = random.Random(1)
+    scene = CleanedScene(is_compacted=True, delete_retention_ms=0)
+    for _ in range(500):
+        codec = chance.randrange(5)
+        good = read_batch(keyed("a=1", "b", "a=" + "x" * 20), 2**20)
+        records = bytearray(compression.pack(codec, good.data[61:]))
+        records[chance.randrange(len(records))] = chance.randrange(256)
+        scene.partition.append(attrs.evolve(good, attributes=codec, data=good.data[:61] + records), needs_isr=False)
+    scene.write("a=1", "a=2")
+    await scene.cleaner.clean_logs()
+    await scene.cleaner.clean_logs()
+    assert scene.partition.log.batches[-1].record_count == 1
+
+
+async def test_a_marker_stays_as_long_as_a_record_of_its_transaction():
+    scene = CleanedScene(is_compacted=True, delete_retention_ms=0)
+    for sequence in range(2):
+        scene.write("a=1", producer=(1, 0, sequence), attributes=TRANSACTIONAL)
+        scene.end(1, is_commit=True)
+    scene.write("b=1")
+    await scene.cleaner.clean_logs()
+    await scene.cleaner.clean_logs()
+    assert [one.base_offset for one in scene.partition.log.batches] == [2, 3, 4]
