@@ -22,7 +22,7 @@ START = (
         ("protect = true", 6, 'did you mean "protected"'),
         ('exept = ["c"]', 6, 'did you mean "except"'),
         ('except = "c"', 6, "an array of texts"),
-        ('except = ["c,d"]', 6, "write one name"),
+        ('except = ["c,d"]', 6, "one name of a topic"),
         ('except = ["^c$"]', 6, "as in a shell"),
         ('except = ["b"]\nprotected = true', 4, "applies to no topic"),
         ("protected = false", 4, "has no rule"),

@@ -3,7 +3,6 @@
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-import attrs
 import pytest
 
 from tests.controller.cluster import Cluster
@@ -12,7 +11,7 @@ from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
 from tests.support.policies import policies_of
 from yakt.image.access import AccessRules
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs
+from yakt.lab.dev.configs import dev_configs, with_policies
 from yakt.metadata import request
 
 
@@ -34,10 +33,7 @@ def test_an_override_needs_alter_on_the_cluster():
 @pytest.mark.slow
 @pytest.mark.processes
 async def test_a_follower_refuses_by_line_and_by_http_until_the_policy_is_overridden(tmp_path):
-    configs = map(steady, dev_configs(tmp_path, nodes=3, base_port=0))
-    configs = [
-        attrs.evolve(one, controller=attrs.evolve(one.controller, topic_policies=policies_of())) for one in configs
-    ]
+    configs = with_policies([*map(steady, dev_configs(tmp_path, nodes=3, base_port=0))], policies_of())
     async with open_cluster(configs, tmp_path, print) as cluster:
         for node_id in cluster.nodes:
             cluster.start(node_id)

@@ -52,6 +52,8 @@ settings:
     # With true, a broker is fenced as soon as its process ends (docs/broker-failures.md). The nodes then connect to the
     # brokers' pods, which networkPolicy.extraEgress must allow if networkPolicy.allowExternalEgress is false.
     detect_broker_crashes: null
+    # A list of policies (docs/policies.md), such as [{topics: ["__*"], protected: true}].
+    topic_policies: null
 
 resources:
   requests: {cpu: 250m, memory: 256Mi}

@@ -44,6 +44,7 @@ from yakt.config.values import CONVERTER, INVISIBLE
 from yakt.config.variables import ID_VARIABLE, fill_in
 from yakt.errors import ConfigError
 from yakt.metadata.broker_properties import parse_properties
+from yakt.metadata.policies import TopicPolicy
 from yakt.net.address import Address
 from yakt.net.credentials import CredentialsError, check_files
 
@@ -203,6 +204,24 @@ def parse_tables(text: str, source: str, names: Sequence[str]) -> tuple[dict[str
     if faults:
         raise ConfigError(_format_faults(faults, source, KeyLines(text)))
     return tables, document
+
+
+def read_policies(path: Path) -> tuple[TopicPolicy, ...]:
+    """The topic policies of a file, whose other settings are ignored. Raises ConfigError, also if it has none."""
+    text = read_text(path)
+    controller = _parse_toml(text, str(path)).get("controller")
+    if not isinstance(controller, dict) or "topic_policies" not in controller:
+        raise ConfigError([f"{path}: has no policies: write each under [[controller.topic_policies]]"])
+    return parse_policies(controller["topic_policies"], str(path), text)
+
+
+def parse_policies(given: object, source: str, text: str = "") -> tuple[TopicPolicy, ...]:
+    """Topic policies from a list of dicts with the keys of a file. `text` is that file. Raises ConfigError."""
+    tables, faults = _structure_tables({"controller": {"topic_policies": given}}, None, required=())
+    if faults:
+        raise ConfigError(_format_faults(faults, source, KeyLines(text)))
+    controller: ControllerConfig = tables["controller"]
+    return controller.topic_policies
 
 
 def _parse_toml(text: str, source: str) -> dict[str, Any]:

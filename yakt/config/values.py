@@ -27,7 +27,7 @@ _Pattern: TypeAlias = Annotated[
     str,
     Form(
         r"([A-Za-z0-9._*?-]|\[!?[A-Za-z0-9._-]+\]){1,249}",
-        'write one name of a topic, in which *, ? and [a-z] match as in a shell, such as "payments.*"',
+        'one name of a topic, in which *, ? and [a-z] match as in a shell, such as "payments.*"',
     ),
 ]
 _Rules = NewType("_Rules", tuple[ConfigRule, ...])

@@ -225,7 +225,8 @@ class PolicyJudge:
                 )
                 inherited = (meaning_of(rule.key, default) for default in defaults if default is not None)
                 for value in islice(filterfalse(rule.allows, inherited), 1):
-                    yield Violation(number, "configs", f"{rule}, but the topic inherits {describe_meaning(value)}")
+                    found = f"the topic inherits {describe_meaning(value)}, so set its own value or change the default"
+                    yield Violation(number, "configs", f"{rule}, but {found}")
 
     def _of_topic_config(self, state: State, changes: _Changes, topic: str, key: str) -> Iterator[Violation]:
         if numbers := [number for number, policy in self.policies_of(topic) if _restricts(policy, key)]:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Self, TypeVar
 
 from yakt.client.blocking_client import BlockingClient
-from yakt.errors import RefusedError, YaktError
+from yakt.errors import ConfigError, RefusedError, YaktError
 from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, check_advertised, memory_size
 from yakt.lab.broker.options import BrokerListener, check_first_port, checked_protocols, checked_topics, listeners_for
 from yakt.lab.dev.client_config import client_config
@@ -65,6 +65,8 @@ class KafkaCluster:
 
     With `strict=True`, the brokers apply retention and compaction, and answer the request that creates a topic
     automatically with UNKNOWN_TOPIC_OR_PARTITION, as Kafka does. Use it for new tests.
+
+    `topic_policies` has a dict for each topic policy, with the keys that it has in a node's configuration.
     """
 
     def __init__(
@@ -81,6 +83,7 @@ class KafkaCluster:
         topics: Sequence[str] | Mapping[str, int | None] | None = None,
         port: int | None = None,
         strict: bool = False,
+        topic_policies: Sequence[Mapping[str, object]] | None = None,
     ) -> None:
         if brokers not in range(1, BROKERS_MAX + 1):
             raise ValueError(f"brokers={brokers!r} is not a number from 1 to {BROKERS_MAX}")
@@ -106,6 +109,7 @@ class KafkaCluster:
             "memory": memory_size(memory),
             "config": _checked_config(config, brokers, protocols, strict),
             "strict": strict,
+            "topic_policies": [] if topic_policies is None else _checked_policies(topic_policies),
             "advertise": advertise,
             "protocols": protocols,
             "port": port or 0,
@@ -449,3 +453,17 @@ def _checked_users(users: object, protocols: tuple[str, ...]) -> dict[str, str]:
     if not found or not all(isinstance(text, str) and 0 < len(text) <= 255 for text in (*found, *found.values())):
         raise ValueError("users needs names with their passwords, of 1 to 255 characters, such as {'alice': 'secret'}")
     return found
+
+
+def _checked_policies(policies: Sequence[Mapping[str, object]]) -> object:
+    """The policies as plain lists and dicts. Raises ValueError."""
+    from yakt.config.file import parse_policies  # Most tests have no policies, and the import is slow.
+
+    try:
+        plain = json.loads(json.dumps(policies, default=dict))
+        parse_policies(plain, "topic_policies")
+    except TypeError:
+        raise ValueError(f"topic_policies={policies!r} is not a list of dicts") from None
+    except ConfigError as exc:
+        raise ValueError(str(exc)) from None
+    return plain

@@ -21,6 +21,7 @@ import attrs
 import trio
 
 from yakt.client.trio_client import open_client
+from yakt.config.file import parse_policies
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
 from yakt.lab.broker.access import Access
@@ -30,7 +31,7 @@ from yakt.lab.broker.cluster import Layout, SimulatedBrokers, open_brokers
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.orders import fail_order
 from yakt.lab.dev.cluster import Cluster, open_cluster
-from yakt.lab.dev.configs import consecutive_ports, dev_configs, for_brokers
+from yakt.lab.dev.configs import consecutive_ports, dev_configs, for_brokers, with_policies
 from yakt.lab.dev.processes import ProcessError, first_exception
 from yakt.lab.sessions.orders import Action, Order, OrderError
 from yakt.metadata.rows import PartitionRow
@@ -150,6 +151,7 @@ async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
     configs, _ = for_brokers([attrs.evolve(one, http=None) for one in configs], wanted["brokers"], config.given)
     ports = consecutive_ports(first_port, wanted["brokers"])
     configs = with_authorizer(configs, config.access_rules)
+    configs = with_policies(configs, parse_policies(wanted["topic_policies"], "topic_policies"))
     async with (
         open_cluster(configs, directory, _report) as nodes,
         open_brokers(configs, Layout(ports, wanted["memory"], config, access), _report) as brokers,

@@ -8,6 +8,8 @@ import attrs
 
 from yakt.config.file import _TABLES
 from yakt.config.settings import Between, FilePath, Form, TlsUse
+from yakt.config.values import _PolicyTable, _Rules
+from yakt.metadata.policies import TopicPolicy
 from yakt.net.address import Address
 
 _PART = r"(\\.|[^\\/])*"
@@ -24,6 +26,11 @@ def _rule(kind: Any) -> dict[str, str]:
         return {"type": "switch", "also": "optional", "words": "true, false or optional"}
     if get_origin(kind) in (Union, types.UnionType):
         [kind] = set(get_args(kind)) - {type(None)}
+    if kind == tuple[TopicPolicy, ...]:
+        keys = {one.name.removesuffix("_"): _rule(one.type) for one in attrs.fields(_PolicyTable)}
+        return {"type": "policies", "keys": keys, "words": "a list of policies"}
+    if kind is _Rules:
+        return {"type": "map", "words": "a map from configs to their bounds or allowed values"}
     if get_origin(kind) is tuple:
         item = _rule(get_args(kind)[0])
         return {**item, "type": "texts", "words": f"a list in [ ] of {item['words']}"}

@@ -6,8 +6,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import tomli
 import yaml
 
+from tests.support.policies import EXAMPLE, policies_of
 from tests.tools.chart.control_plane import CHART, helm, need, umbrella
 from tests.tools.chart.objects import EVERYTHING, SECURE, objects_of, pods_of
 from tests.tools.chart.rules import format_rules, rules
@@ -95,6 +97,11 @@ def test_crash_detection_is_off_unless_its_value_is_set(tmp_path: Path) -> None:
     assert config_of(helm(tmp_path, "template", "yakt", values=values).stdout).controller.detect_broker_crashes
 
 
+def test_the_policies_of_the_manual_reach_the_node(tmp_path: Path) -> None:
+    config = config_of(helm(tmp_path, "template", "yakt", values={"settings": tomli.loads(EXAMPLE)}).stdout)
+    assert config.controller.topic_policies == policies_of()
+
+
 def test_the_rules_for_settings_are_those_of_a_node(rewrite: bool) -> None:
     path = CHART / "settings.json"
     if rewrite:
@@ -130,6 +137,10 @@ TYPED = {  # what helm must accept, and what it may
     "log.retention_ms": (["1e3"], ["99", "-1", "1000.5", "true", "[1000]", "{a: 1}", "9223372036854775808", "'0x100'"]),
     "quorum.kraft_version": (["0", "'0'", "~"], ["2", "true"]),
     "controller.topic_deletion": (["off"], ["0", "'no'", "optional"]),
+    "controller.topic_policies": (
+        ["[]", "[{topics: [a], max_partitions: '5', message: ~, configs: {retention.ms: {max: 2592000000}}}]"],
+        ["[a]", "{topics: [a]}", "[{topics: [a]}]", "[{topics: a, protected: true}]", "[{topics: [a], protect: true}]"],
+    ),
     "controller.super_users": (
         ["[]", '["User:CN=é \\"<b>\\" 😀"]'],
         ["User:a", "[a]", "[User: a]", '["U:\\x7f"]', "['U: ']"],

@@ -10,7 +10,7 @@ at a pod that cannot start. settings.json has the type and the limits of each ke
 
 [{{ $table }}]
 {{- range $key, $value := $keys }}
-{{ $key }} = {{ toJson $value }}
+{{ $key }} = {{ include "yakt.toml" $value }}
 {{- end }}
 {{- end }}
 {{- end -}}
@@ -177,5 +177,53 @@ at a pod that cannot start. settings.json has the type and the limits of each ke
 {{- end -}}
 {{- if ne (empty (.access).first_user) (empty (.access).first_password_file) -}}
   {{- fail "settings.access.first_user and first_password_file must be set together: set logins.secretName and logins.admin instead" -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Only the node can check the names and values in a policy's `configs`. */}}
+{{- define "yakt.read.policies" -}}
+{{- if kindIs "slice" .given -}}
+  {{- $policies := list -}}
+  {{- range $index, $keys := .given -}}
+    {{- $place := printf "settings.controller.%s[%d]" $.key $index -}}
+    {{- if not (and (kindIs "map" $keys) $keys.topics) }}{{ fail (printf "%s must be a map with the key topics" $place) }}{{ end -}}
+    {{- $policy := dict -}}
+    {{- range $key, $given := $keys -}}
+      {{- $rule := get $.rule.keys $key -}}
+      {{- if not $rule -}}
+        {{- fail (printf "%s.%s is unknown: a policy has %s" $place $key (keys $.rule.keys | sortAlpha | join ", ")) -}}
+      {{- else if include "yakt.text" $given -}}
+        {{- $setting := dict "rule" $rule "given" $given "text" (include "yakt.text" $given | trim) -}}
+        {{- include (printf "yakt.read.%s" $rule.type) $setting -}}
+        {{- if not (hasKey $setting "value") -}}
+          {{- fail (printf "%s.%s is %s, but must be %s" $place $key (toJson $given) $rule.words) -}}
+        {{- end -}}
+        {{- $_ := set $policy $key $setting.value -}}
+      {{- end -}}
+    {{- end -}}
+    {{- if not (or $policy.protected $policy.min_replication $policy.max_partitions $policy.configs (not (dig "allow_creation" true $policy))) -}}
+      {{- fail (printf "%s has no rule: add one, such as protected: true" $place) -}}
+    {{- end -}}
+    {{- $policies = append $policies $policy -}}
+  {{- end -}}
+  {{- $_ := set . "value" $policies -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "yakt.read.map" -}}
+{{- if kindIs "map" .given }}{{ $_ := set . "value" .given }}{{ end -}}
+{{- end -}}
+
+{{/* A value in TOML, which differs from JSON only in its inline tables. */}}
+{{- define "yakt.toml" -}}
+{{- $parts := list -}}
+{{- if kindIs "map" . -}}
+  {{- range $key, $value := . }}{{ $parts = append $parts (printf "%s = %s" (toJson $key) (include "yakt.toml" $value)) }}{{ end -}}
+  {{- printf "{%s}" (join ", " $parts) -}}
+{{- else if kindIs "slice" . -}}
+  {{- range . }}{{ $parts = append $parts (include "yakt.toml" .) }}{{ end -}}
+  {{- printf "[%s]" (join "," $parts) -}}
+{{- else -}}
+  {{- toJson . -}}
 {{- end -}}
 {{- end -}}

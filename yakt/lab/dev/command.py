@@ -13,6 +13,7 @@ import trio
 
 from yakt.client.output import OUTPUT_ERRORS
 from yakt.client.tls import choose_for_process
+from yakt.config.file import read_policies
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.lab.broker.access import Access
@@ -25,6 +26,7 @@ from yakt.lab.dev.broker_flags import check_simulated, choose_ports, read_broker
 from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
 from yakt.lab.dev.configs import (
     BASE_PORT,
+    with_policies,
 )
 from yakt.lab.dev.listeners import ClientListeners
 from yakt.lab.dev.processes import first_exception
@@ -122,6 +124,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         f"{DEFAULT}, which Maven downloads once; tested are {', '.join(TRIED)})",
     )
     parser.add_argument(
+        "--topic-policies",
+        type=Path,
+        metavar="FILE",
+        help="apply the topic policies of this TOML file, such as a node's configuration",
+    )
+    parser.add_argument(
         "--secure",
         action="store_true",
         help="turn on TLS, authentication and ACLs, with generated certificates and passwords",
@@ -149,6 +157,8 @@ def run(arguments: argparse.Namespace) -> int:
         mechanisms = tuple(split_list(settings.get("sasl.enabled.mechanisms", ""))) or MECHANISMS
         listeners = ClientListeners(protocols, certs, arguments.secure, mechanisms)
         configs, ports = choose_ports(arguments, directory, listeners, settings)
+        if arguments.topic_policies is not None:
+            configs = with_policies(configs, read_policies(arguments.topic_policies))
         if arguments.secure:
             configs = secured(configs, certs, ports if releases else ())
         if arguments.simulated:

@@ -105,6 +105,11 @@ def for_brokers(
     return tuple(made), consecutive_ports(base_port + _BROKERS + FIRST_BROKER, brokers)
 
 
+def with_policies(configs: Sequence[Config], policies: tuple[TopicPolicy, ...]) -> tuple[Config, ...]:
+    """Return these nodes with these topic policies."""
+    return tuple(attrs.evolve(one, controller=attrs.evolve(one.controller, topic_policies=policies)) for one in configs)
+
+
 def consecutive_ports(first_port: int, brokers: int) -> dict[int, int]:
     """The port of each broker by id. If the first is 0, which stands for any free port, all are."""
     return {FIRST_BROKER + index: first_port and first_port + index for index in range(brokers)}
