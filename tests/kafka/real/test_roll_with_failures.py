@@ -1,17 +1,13 @@
 """`yakt roll`, the repair of a log and crash detection together, with real brokers, TLS, logins and a producer."""
 
-import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-
 import attrs
 import pytest
 
-from tests.kafka.lab import checks, load
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.releases import SHARED
 from tests.kafka.real.polling import wait_until
-from tests.kafka.real.secure_cluster import PASSWORDS, User, for_known_users, secure_broker
+from tests.kafka.real.secure_cluster import User, for_known_users, secure_broker
+from tests.kafka.real.secure_writes import MECHANISM, PARTITIONS, add_users, checked_writes
 from tests.ops.roll.rolls import Rolls
 from tests.support import failing_disk, held_repair
 from tests.support.cluster import steady
@@ -19,8 +15,6 @@ from yakt.lab.dev import processes
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 NODES, BROKERS = (1, 2, 3), (11, 12, 13)
-PARTITIONS = 6
-MECHANISM = "SCRAM-SHA-512"
 HOUR_MS = 3_600_000
 """The timeout of sessions and of lagging replicas. Within this test, only crash detection can therefore fence a killed
 broker or take it out of an ISR, and no time has to be measured."""
@@ -33,55 +27,13 @@ def secure_cluster(kafka_tools, tmp_path, certs):
         return for_known_users(steady(attrs.evolve(config, controller=controller)), certs, BROKERS)
 
     with running_cluster(SHARED, tmp_path, kafka_tools, configure, has_brokers_up=False) as cluster:
-        for user, password in PASSWORDS.items():
-            cluster.ask(f'SCRAM SET {user} password="{password}" mechanism={MECHANISM}')
-        cluster.ask("ACL ADD cluster/ principal=User:broker operation=CLUSTER_ACTION")
-        cluster.ask("ACL ADD topic/orders principal=User:alice operation=ALL")
-        cluster.ask("ACL ADD group/nobody principal=User:alice operation=READ")
+        add_users(cluster)
         for broker in map(cluster.broker, BROKERS):
             broker.more = {"replica.lag.time.max.ms": str(HOUR_MS), "broker.heartbeat.interval.ms": "2000"}
             secure_broker(broker, certs, MECHANISM)
         cluster.start(*BROKERS)
         yield cluster
         processes.kill_all(cluster.processes.brokers.values())  # This saves the time of their controlled shutdown.
-
-
-@contextmanager
-def checked_writes(cluster, certs):
-    """Write to `orders` with acks=all, and read everything back at the end.
-
-    Yields a function that waits until each partition has acknowledged new records.
-    """
-    results, stop = load.ProducerResults(), threading.Event()
-    settings = {
-        "security.protocol": "SASL_SSL",
-        "ssl.ca.location": str(certs / "ca.pem"),
-        "sasl.mechanism": MECHANISM,
-        "sasl.username": "alice",
-        "sasl.password": PASSWORDS["alice"],
-        "reconnect.backoff.max.ms": "500",
-    }
-
-    def wait_acknowledgements():
-        before = len(results.acknowledged)
-        wait_until(lambda: len({one for one, _ in list(results.acknowledged.values())[before:]}) == PARTITIONS)
-
-    def wait_writes():
-        wait_acknowledgements()  # These may have been under way already.
-        wait_acknowledgements()
-
-    with ThreadPoolExecutor() as threads:
-        writing = threads.submit(load.write, cluster.bootstrap, "orders", "alice", 30, results, stop, **settings)
-        try:
-            wait_writes()
-            yield wait_writes
-            wait_writes()
-        finally:
-            stop.set()
-    writing.result()
-    assert results.refused == {}
-    assert checks.check_results(results, load.read_all(cluster.bootstrap, "orders", **settings)) == []
-    print(len(results.acknowledged), "records were acknowledged and read back")
 
 
 async def begin_start(cluster, server_id):
