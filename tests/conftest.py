@@ -21,6 +21,11 @@ from yakt.ops.setup.certs import make_authority, make_certificates
 
 pytest.register_assert_rewrite("tests.support")
 
+# What the user has exported for a real cluster must not reach the commands that tests run.
+for name in ("SERVER", "USER", "PASSWORD", "CA", "CERT", "KEY", "RAW", "NODE_ID"):
+    os.environ.pop(f"YAKT_{name}", None)
+os.environ.pop("KAFKA_OPTS", None)
+
 # Many tests start nodes. Without compiled modules each would take a second longer.
 if os.environ.pop("PYTHONDONTWRITEBYTECODE", None):
     os.environ.setdefault("PYTHONPYCACHEPREFIX", str(Path(sys.prefix) / "pycache"))

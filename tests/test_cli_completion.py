@@ -1,6 +1,7 @@
 """`yakt completion` in the shells that are installed here."""
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -22,7 +23,7 @@ def environment(tmp_path: Path) -> dict[str, str]:
     """With a `yakt` command on PATH, and no server."""
     command = tmp_path / "bin" / "yakt"
     command.parent.mkdir()
-    command.write_text(f'#!/bin/sh\nexec {sys.executable} -m yakt "$@"\n')
+    command.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m yakt "$@"\n')
     command.chmod(0o700)
     path = f"{command.parent}:{os.environ['PATH']}"
     return {**os.environ, "PATH": path, "PYTHONPATH": str(ROOT), "HOME": str(tmp_path), "YAKT_SERVER": "127.0.0.1:1"}

@@ -14,6 +14,8 @@ import yakt.testing
 CLIENT = "servers *name *timeout *ca *cert *key *user *password"
 METHODS = {
     "ask": "self command words *timeout keys",
+    "pages": "self command words *timeout keys",
+    "all_rows": "self command words *timeout keys",
     "ask_line": "self line *timeout",
     "watch": "self *since *kind *match *say",
 }
@@ -37,7 +39,8 @@ PUBLIC: dict[str, str | None] = {
         f"errors:{name}Error": None
         for name in ("Yakt", "NotReached", "RemoteProtocol", "Storage", "DamagedDirectory", "Replay")
     },
-    "testing:KafkaCluster": "brokers nodes *memory *timeout *config *advertise *security_protocol *users",
+    "testing:KafkaCluster": "brokers nodes *memory *timeout *config *advertise *security_protocol *users *topics *port "
+    "*strict *topic_policies",
     "testing:KafkaCluster.client_config": "self library *user *mechanism",
     "testing:KafkaCluster.advertised_servers": None,
     "testing:KafkaCluster.address": "self broker_id",
@@ -45,9 +48,9 @@ PUBLIC: dict[str, str | None] = {
     "testing:KafkaCluster.partition": "self topic partition *until",
     "testing:KafkaCluster.kill": "self ids *wait",
     **{f"testing:KafkaCluster.{name}": "self ids" for name in ("stop", "start", "pause", "resume", "lag")},
-    "testing:KafkaCluster.fail": "self ids *api *error *count",
+    "testing:KafkaCluster.fail": "self ids *api *error *count *topic *delay",
     "testing:KafkaCluster.logs": "self lines",
-    **{f"testing:KafkaCluster.{name}": "self" for name in ("open", "close")},
+    **{f"testing:KafkaCluster.{name}": "self" for name in ("open", "close", "clean_logs")},
     **{f"testing:KafkaCluster.{name}": None for name in ("bootstrap_servers", "broker_ids", "client")},
     "testing:KafkaClusterError": None,
     "testing:PartitionState": "leader leader_epoch replicas isr epoch",

@@ -104,7 +104,7 @@ def test_the_advice_of_health_lists_the_offline_partitions(typed, node):
 
 def test_a_script_under_a_terminal_gets_the_same_last_line_and_the_error_code(node):
     def printed(words):
-        command = f"{sys.executable} -m yakt --server {node.config.line.listen} {words}"
+        command = f"{shlex.quote(sys.executable)} -m yakt --server {node.config.line.listen} {words}"
         return pexpect.run(command, env={**os.environ, "TERM": "xterm"}, timeout=HANGS_S).splitlines()
 
     table, raw = printed("broker fence 11 --dry-run"), printed("broker fence 11 --dry-run --raw")

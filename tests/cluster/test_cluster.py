@@ -18,6 +18,7 @@ import pytest
 import trio
 
 from tests.support.cluster import HANGS_S, ask, find_leader, leader_of, ok, real_cluster
+from tests.support.seeds import choose_seed
 from yakt import cli
 from yakt.client.replies import Reply
 from yakt.client.trio_connection import TrioConnection
@@ -170,7 +171,7 @@ def check_logs(logs: Sequence[list[tuple[int, int, str, str, str]]], history: Hi
 
 @pytest.mark.slow
 async def test_kill_9_loses_no_acknowledged_write(tmp_path: Path) -> None:
-    seed = int(os.environ.get("YAKT_KILL_SEED", random.randrange(1 << 32)))
+    seed = choose_seed("YAKT_KILL_SEED")
     print(f"YAKT_KILL_SEED={seed}")
     chance = random.Random(seed)
     history = History()

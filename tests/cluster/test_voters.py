@@ -18,6 +18,7 @@ import trio
 
 from tests.checked_load import CheckedLoad, LogRecord, Observation
 from tests.support.cluster import HANGS_S, ask, image_hashes, ok
+from tests.support.seeds import choose_seed
 from tests.support.voters import check_round, voter_configs
 from yakt.config.settings import Listener, VoterAddress
 from yakt.lab.dev.cluster import Cluster, NodeProcess, open_cluster
@@ -208,7 +209,7 @@ class Operator:
 
 @pytest.mark.slow
 async def test_voters_change_under_load_and_nothing_is_lost(tmp_path: Path) -> None:
-    seed = int(os.environ.get("YAKT_VOTER_SEED", random.randrange(1 << 32)))
+    seed = choose_seed("YAKT_VOTER_SEED")
     print(f"YAKT_VOTER_SEED={seed}")
     chance = random.Random(seed)
     told: list[str] = []

@@ -40,7 +40,10 @@ def test_the_quota_of_an_address(host: str, written: str | None) -> None:
     assert [rates.count(limited, host, Instant(0)) > 0 for _ in range(12)] == [False] * 11 + [True]
 
 
-async def test_a_connection_too_many_is_closed() -> None:
+async def test_a_connection_too_many_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The quota's clock stands still, or a busy machine would earn further connections during the test.
+    count = ConnectionRates.count
+    monkeypatch.setattr(ConnectionRates, "count", lambda self, image, host, _: count(self, image, host, Instant(0)))
     listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
     about = DispatcherSettings(node_id=NodeId(1), cluster_id=CLUSTER_ID, find_address=find_address)
     async with running_server() as server, trio.open_nursery() as nursery:
@@ -51,6 +54,7 @@ async def test_a_connection_too_many_is_closed() -> None:
             assert (await client.ask(apis.API_VERSIONS, 4, ApiVersionsRequest("probe", "1"))).error_code == 0
             await client.stream.aclose()
         refused = await trio.testing.open_stream_to_socket_listener(listeners[0])
-        assert await refused.receive_some() == b""
+        with trio.fail_after(60):  # long before the idle timeout
+            assert await refused.receive_some() == b""
         await refused.aclose()
         nursery.cancel_scope.cancel()

@@ -14,6 +14,7 @@ from tests.kafka.fake.health import BrokerHealth
 from tests.kafka.fake.metadata_loader import MetadataLoader
 from tests.kafka.fake.raft_client import RaftClient
 from tests.support.cluster import steady
+from tests.support.seeds import choose_seed
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import LogConfig
 from yakt.errors import NotReachedError, RefusedError
@@ -188,7 +189,7 @@ async def test_the_life_cycle_of_a_broker(tmp_path: Path) -> None:
 @pytest.mark.slow
 async def test_nodes_are_killed_and_restarted(tmp_path: Path) -> None:
     """One, two or all of them: no broker is fenced, and nothing is lost."""
-    seed = random.randrange(1 << 32)
+    seed = choose_seed("YAKT_SCENARIO_SEED")
     print(f"seed {seed}")
     chance = random.Random(seed)
     async with running_scenario(tmp_path, session_ms=LONG_SESSION_MS, is_steady=False) as scenario:

@@ -16,7 +16,9 @@ def resident_mib():
     return figures.of_process("this", os.getpid())[figures.MEMORY, "this"]
 
 async def main():
-    pieces = [b"x" * size for _ in range(1000) for size in (60_000, 1000)]
+    # The pieces that stay are as large as the others. Small ones could fit into older holes, and would then not keep
+    # the freed pieces from merging into the end of the heap, which glibc returns by itself.
+    pieces = [b"x" * size for size in [60_000] * 1600]
     del pieces[::2]
     before = resident_mib()
     with trio.move_on_after(RETURN_S * 1.5):

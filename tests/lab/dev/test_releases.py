@@ -1,5 +1,6 @@
 """Where the jars of Kafka come from, and the errors if something is missing. Scripts stand in for Java and Maven."""
 
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -26,7 +27,9 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def install(programs: Path, name: str, script: str) -> None:
-    (programs / name).write_text(f"#!{sys.executable}\nimport os, sys\n{script}\n")
+    # A shebang cannot name an interpreter whose path has a space.
+    command = shlex.join([sys.executable, "-c", f"import os, sys\n{script}"])
+    (programs / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     (programs / name).chmod(0o700)
 
 

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -12,7 +13,7 @@ import pytest
 pytestmark = pytest.mark.processes
 
 HANGS_S = 120
-PYTHON_YAKT = f"{sys.executable} -m yakt"
+PYTHON_YAKT = f"{shlex.quote(sys.executable)} -m yakt"
 
 
 @pytest.mark.slow
@@ -48,6 +49,6 @@ def test_what_it_prints_can_be_copied(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_the_tour_plays_with_tls_too(tmp_path: Path) -> None:
-    command = [*PYTHON_YAKT.split(), "dev", "--secure", "--tour", "--base-port", "0", "--data", str(tmp_path)]
+    command = [*shlex.split(PYTHON_YAKT), "dev", "--secure", "--tour", "--base-port", "0", "--data", str(tmp_path)]
     tour = subprocess.run(command, capture_output=True, text=True, timeout=HANGS_S, stdin=subprocess.DEVNULL)
     assert tour.returncode == 0, tour.stdout + tour.stderr
