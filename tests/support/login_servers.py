@@ -97,6 +97,7 @@ class Kdc:
         self.configuration = directory / "krb5.conf"
         self.configuration.write_text(
             f"[libdefaults]\ndefault_realm = {REALM}\ndns_lookup_kdc = false\ndns_lookup_realm = false\n"
+            "rdns = false\n"
             f"[realms]\n{REALM} = {{\nkdc = 127.0.0.1:{port}\nkdc_listen = 127.0.0.1:{port}\n"
             f"kdc_tcp_listen = 127.0.0.1:{port}\ndatabase_name = {directory}/principals\n"
             f"key_stash_file = {directory}/stash\n}}\n[logging]\ndefault = FILE:{directory}/kdc.log\n"

@@ -73,7 +73,7 @@ def server_properties(directory, addresses):
     of_listener = {
         "plain.sasl.jaas.config": f'{PLAIN} user_alice="{SECRET}";',
         "gssapi.sasl.jaas.config": f'{KRB5} useKeyTab=true storeKey=true keyTab="kafka.keytab" '
-        f'principal="kafka/127.0.0.1@{REALM}";',
+        f'principal="kafka/localhost@{REALM}";',
         "oauthbearer.sasl.jaas.config": f"{BEARER}LoginModule required;",
         "oauthbearer.sasl.server.callback.handler.class": f"{BEARER}ValidatorCallbackHandler",
     }
@@ -134,7 +134,7 @@ def shared(kafka_tools, certs, tmp_path_factory):
     with running_kdc(directory, port + len(LISTENERS)) as kdc, running_token_server(certs) as tokens:
         make_stores(directory, certs)
         write_client_files(directory, kdc, tokens)
-        kdc.add("kafka/127.0.0.1", "kafka.keytab")
+        kdc.add("kafka/localhost", "kafka.keytab")
         (directory / "keys.json").write_text(tokens.key_set())
         (directory / "server.pem").write_text((certs / "node1.key").read_text() + (certs / "node1.pem").read_text())
         server.format(tools, CLUSTER_ID)
@@ -252,6 +252,13 @@ def test_a_token_endpoint_that_hangs_is_named(kafka, yakt):
     kafka.tokens.may_answer.clear()
     _, said = yakt(FILES["OAuth"] + "sasl.login.read.timeout.ms=300")
     assert f"{kafka.tokens.url} has not answered within 0.3 s" in said
+
+
+def test_the_kerberos_library_may_resolve_the_host_itself(kafka, yakt, monkeypatch):
+    Path("rdns.conf").write_text(kafka.kdc.configuration.read_text().replace("rdns = false", "rdns = true"))
+    monkeypatch.delenv("KAFKA_OPTS")
+    monkeypatch.setenv("KRB5_CONFIG", "rdns.conf")
+    assert yakt(FILES["kcat, keytab"])[0] == 0
 
 
 def test_a_kdc_that_hangs_or_is_down_is_named(kafka, yakt, monkeypatch):

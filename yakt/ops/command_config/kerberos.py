@@ -7,6 +7,7 @@ replaces them when half of their lifetime is over. A ticket cache is read again,
 import importlib
 import os
 import secrets
+import socket
 import threading
 import time
 from collections.abc import Mapping, Sequence
@@ -84,8 +85,8 @@ class KerberosLogin:
         self._principal = principal
         self._service = service
         self._stores = stores
-        self._literal_hosts: set[str] = set()
-        """The hosts whose principals have exactly that name. Trying another would need the KDC at every login."""
+        self._java_names: dict[str, str] = {}
+        """The hosts for which only Java's name has worked. Trying the other would need the KDC at every login."""
         self._lock = threading.Lock()
         """Logins take turns, because one may replace the tickets that another is using."""
         self._busy_since = inf
@@ -141,15 +142,15 @@ class KerberosLogin:
             context = gssapi.SecurityContext(name=target, creds=credentials, mech=kerberos, flags=flags)
             return context, context.step()
 
-        if host not in self._literal_hosts:
+        if host not in self._java_names:
             try:
                 return begin(gssapi.Name(f"{self._service}@{host}", gssapi.NameType.hostbased_service))
             except self._error as exc:
                 if getattr(exc, "min_code", 0) != _UNKNOWN_SERVICE:
                     raise
-        # The library may have replaced the host by the result of a reverse lookup, whereas Java takes it as it is.
-        begun = begin(gssapi.Name(f"{self._service}/{host.lower()}", gssapi.NameType.kerberos_principal))
-        self._literal_hosts.add(host)
+        name = self._java_names.get(host) or _name_in_java(host)
+        begun = begin(gssapi.Name(f"{self._service}/{name}", gssapi.NameType.kerberos_principal))
+        self._java_names[host] = name
         return begun
 
     def _explain(self, error: Exception, store: Mapping[str, str]) -> KafkaError:
@@ -166,6 +167,17 @@ class KerberosLogin:
         else:
             advice = "get a new ticket with kinit, or name a keytab"
         return KafkaRefusalError(f"{problem}: {advice}")
+
+
+def _name_in_java(host: str) -> str:
+    """The host in a broker's principal, according to Kafka's tools. The library's own choice depends on krb5.conf.
+
+    Java looks up the name of an IP address, and takes a name as it is.
+    """
+    try:
+        return socket.getnameinfo((host, 0), 0)[0].lower()
+    except (OSError, UnicodeError):  # The host is not an IP address.
+        return host.lower()
 
 
 def _reason(error: Any) -> str:
