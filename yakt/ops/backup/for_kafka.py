@@ -24,7 +24,13 @@ from yakt.storage.format import MetaProperties, QuorumState
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare how a restore with --kafka reaches the other controllers."""
+    """Declare the arguments that only a restore with --kafka has."""
+    parser.add_argument(
+        "--static-quorum",
+        action="store_true",
+        help="with --kafka, leave out the voters of the backup, so that controller.quorum.voters determines them; "
+        "this is for a rollback to combined servers",
+    )
     parser.add_argument(
         "--controllers",
         type=parsed_by(parse_controllers),
@@ -72,15 +78,20 @@ def check_directory(directory: Path) -> MetaProperties:
     return properties
 
 
-def check_backup(backup: Backup, directory: Path, properties: MetaProperties) -> None:
-    """Raise RefusedError if the backup is of another cluster, or if its voters lack this directory."""
+def check_backup(backup: Backup, directory: Path, properties: MetaProperties, *, is_static: bool = False) -> None:
+    """Raise RefusedError if the backup is of another cluster, or if its voters are kept and lack this directory."""
     if backup.cluster and backup.cluster != properties.cluster_id:
         raise _refusal(
             f"{backup.path} belongs to cluster {backup.cluster}, but {directory} belongs to cluster "
             f"{properties.cluster_id}. Format it with --cluster-id {backup.cluster}"
         )
-    if backup.image.voters is None:
+    if backup.image.voters is None or is_static:
         return
+    if properties.node_id not in backup.voters and backup.image.brokers.get(properties.node_id) is not None:
+        raise _refusal(
+            f"{directory} belongs to broker {properties.node_id}, which is not a voter of the backup. To roll back to "
+            "combined servers, add --static-quorum on every server (docs/moving.md)"
+        )
     voters = [(voter.id, voter.directory_id) for voter in backup.image.voters.voters]
     if (properties.node_id, properties.directory_id) not in voters:
         listed = "; ".join(f"node.id={voter} directory.id={format_uuid(disk)}" for voter, disk in voters)
@@ -132,7 +143,7 @@ def restore_for_kafka(image: MetadataImage, state: RestoredState, directory: Pat
         shutil.rmtree(unfinished, ignore_errors=True)
 
 
-def next_steps(backup: Backup, properties: MetaProperties) -> Iterator[str]:
+def next_steps(backup: Backup, properties: MetaProperties, *, is_static: bool) -> Iterator[str]:
     """The instructions that are printed after `restore_for_kafka`."""
     yield "What to do next:"
     if not backup.cluster:
@@ -148,6 +159,11 @@ def next_steps(backup: Backup, properties: MetaProperties) -> Iterator[str]:
         yield (
             f"- The voters are those of the backup, at the addresses that they had: {voters}. A majority of them must "
             "be running."
+        )
+    elif is_static:
+        yield (
+            "- The quorum is static: every server needs controller.quorum.voters in its properties. Stop each separate "
+            "broker, and move its __cluster_metadata-0 away."
         )
     else:
         yield "- The backup is of kraft.version 0: each controller needs controller.quorum.voters in its properties."

@@ -31,6 +31,7 @@ from yakt.ops.backup.newer import Merged, merge
 from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
+from yakt.ops.backup.replaced_controllers import drop_registrations, drop_registrations_for_nodes
 from yakt.ops.backup.restore import check_empty, restore
 from yakt.ops.backup.restore_report import Target, Way
 from yakt.ops.backup.restored_state import RestoredState, restore_state
@@ -107,6 +108,8 @@ def run(arguments: argparse.Namespace) -> int:
         return _restore_kafka(arguments)
     if arguments.controllers or arguments.command_config:
         raise RefusedError("BAD_ARGUMENT", "--controllers and --command-config are for --kafka: omit them")
+    if arguments.static_quorum:
+        raise RefusedError("BAD_ARGUMENT", "--static-quorum is for --kafka: omit it")
     return _restore_node(arguments)
 
 
@@ -124,7 +127,10 @@ def _restore_node(arguments: argparse.Namespace) -> int:
         )
     check_empty(config.node.data)
     backup, latest, merged = _read_sources(arguments)
-    target = Target(config, config_path, way, None if backup.cluster in ("", config.cluster.id) else backup.cluster)
+    old_cluster = None if backup.cluster in ("", config.cluster.id) else backup.cluster
+    target = Target(config, config_path, way, old_cluster, old_cluster is None and _splits_servers(backup, config))
+    if target.splits_servers:
+        _check_servers_stopped(backup, config)
     lines, now_ms = [report.describe_source(backup, config.node.data, config.node.id)], int(time.time() * 1000)
     others = _nodes_to_ask(backup, target)
     only_voter = _only_voter(backup.image, config) if way is Way.ONLY_VOTER else None
@@ -148,6 +154,7 @@ def _restore_node(arguments: argparse.Namespace) -> int:
         warn_if_ahead(state.snapshot_id, now_ms, arguments.again)
     if way is Way.ALL_NODES:
         complain(report.warning_of_counting(arguments.again))
+    drop_registrations_for_nodes(backup.image, _node_ids(config))
     with keeping_owner(config.node.data):
         restore(backup.image, state, config, _directory_id, only_voter)
     lines += report.describe_cluster(backup, target, state)
@@ -157,6 +164,28 @@ def _restore_node(arguments: argparse.Namespace) -> int:
         lines += report.describe_merge(merged, latest)
     print("\n".join([*lines, "", *report.next_steps(target)]))
     return DONE
+
+
+def _node_ids(config: Config) -> set[int]:
+    return {config.node.id, *(voter.id for voter in config.cluster.voters)}
+
+
+def _former_voters(backup: Backup) -> set[int]:
+    """The voters of the source. A static quorum is known only by the registrations of its controllers."""
+    return set(backup.voters or backup.image.controllers.all_keys())
+
+
+def _splits_servers(backup: Backup, config: Config) -> bool:
+    """Whether the source's quorum has combined servers, and nodes with new ids replace all of it."""
+    former = _former_voters(backup)
+    return former.isdisjoint(_node_ids(config)) and not former.isdisjoint(_kafka_brokers(backup, config.cluster.id))
+
+
+def _check_servers_stopped(backup: Backup, config: Config) -> None:
+    # Kafka's protocol and Trio take long to import, and `yakt snapshot save` needs neither.
+    from yakt.ops.backup.running_controllers import check_combined_servers
+
+    check_combined_servers(backup, config.cluster.id)
 
 
 def _jump(
@@ -190,11 +219,15 @@ def _warn(backup: Backup, latest: Backup, target: Target, asked: Collection[Node
     """Warn of records that brokers can lose, and of voters of the source that the configuration does not name."""
     config = target.config
     may_have_brokers = target.old_cluster is None or config.kafka is not None
-    if may_have_brokers and _has_kafka_brokers(latest, backup.cluster or config.cluster.id):
+    if may_have_brokers and _kafka_brokers(latest, backup.cluster or config.cluster.id):
         complain(report.warning_of_lost_records(latest))
     if target.old_cluster is not None and target.way is not Way.ALL_NODES:
         return
-    known = set(backup.voters or [row.record.controller_id for row in backup.image.controllers.rows()])
+    if target.splits_servers:
+        return
+    if shared := sorted(_node_ids(config) & _kafka_brokers(backup, backup.cluster or config.cluster.id)):
+        complain(report.warning_of_shared_ids(target, shared))
+    known = _former_voters(backup)
     if target.way is not Way.ONLY_VOTER and (lacking := sorted(known - set(target.voters))):
         complain(report.warning_of_missing_voters(target, lacking))
     if target.way is not Way.ALL_NODES and (unasked := sorted(known - {config.node.id, *asked})):
@@ -232,11 +265,16 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
     directory: Path = arguments.kafka
     properties = for_kafka.check_directory(directory)
     backup, latest, merged = _read_sources(arguments)
-    for_kafka.check_backup(backup, directory, properties)
+    for_kafka.check_backup(backup, directory, properties, is_static=arguments.static_quorum)
     state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again or 0)
     for_kafka.check_stopped(arguments, backup, properties.cluster_id, state)
-    if _has_kafka_brokers(latest, properties.cluster_id):
+    if _kafka_brokers(latest, properties.cluster_id):
         complain(report.warning_of_lost_records(latest))
+    if arguments.static_quorum:
+        backup.image.voters = None
+        backup.image.kraft_version = 0
+    # Only the properties of a static quorum name its voters, so any controller of the backup may have been replaced.
+    drop_registrations(backup.image, kept=() if backup.image.voters is None else backup.voters)
     for_kafka.restore_for_kafka(backup.image, state, directory)
     held = report.describe_source(backup, directory, properties.node_id)
     lines = [held, f"New records start at offset {state.snapshot_id.offset}."]
@@ -244,7 +282,7 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
         lines.append("Leaders and ISRs are those of the backup.")
     else:
         lines += report.describe_merge(merged, latest)
-    print("\n".join([*lines, "", *for_kafka.next_steps(backup, properties)]))
+    print("\n".join([*lines, "", *for_kafka.next_steps(backup, properties, is_static=arguments.static_quorum)]))
     return DONE
 
 
@@ -312,6 +350,7 @@ def _conflict(running: Running, address: str, config: Config, state: RestoredSta
     )
 
 
-def _has_kafka_brokers(backup: Backup, cluster_id: str) -> bool:
-    """Whether one of its brokers is a process with records, and not merely the result of BROKER REGISTER."""
-    return any(not is_directory_of_broker(cluster_id, row.id, row.directories) for row in backup.image.brokers.rows())
+def _kafka_brokers(backup: Backup, cluster_id: str) -> set[int]:
+    """The ids of the brokers that are processes with records, and not merely the result of BROKER REGISTER."""
+    brokers = backup.image.brokers.rows()
+    return {row.id for row in brokers if not is_directory_of_broker(cluster_id, row.id, row.directories)}

@@ -34,6 +34,8 @@ class Target:
     config_path: Path
     way: Way
     old_cluster: str | None
+    splits_servers: bool = False
+    """Whether the nodes replace the controllers of combined servers, which become separate brokers."""
 
     @property
     def voters(self) -> list[NodeId]:
@@ -69,6 +71,14 @@ def warning_of_missing_voters(target: Target, lacking: Sequence[int]) -> str:
     return (
         f"{start} Nodes that are restored with different `voters` do not form one cluster, and can each elect a "
         "leader (split brain): make them the same in all files, or restore only one node, with --one-node."
+    )
+
+
+def warning_of_shared_ids(target: Target, shared: Sequence[int]) -> str:
+    """A warning that nodes have the ids of Kafka brokers."""
+    return (
+        f"warning: {target.config_path} gives nodes the ids of brokers ({numbers(shared)}), which then cannot "
+        "register. Nodes that replace combined servers need new ids: see docs/moving.md."
     )
 
 
@@ -166,7 +176,12 @@ def next_steps(target: Target) -> Iterator[str]:
         yield "  If all run and there is no leader, stop them, empty the directories of the others, and start them."
     if target.way is Way.ONLY_VOTER or (target.way is Way.ONE_NODE and others):
         yield f"  {name_in_other_files(config.node.id, str(config.peer.advertised))}"
-    if target.old_cluster is None:
+    if target.splits_servers:
+        yield (
+            "- When all nodes have the metadata, move __cluster_metadata-0 out of each server's log directories, and "
+            "start the server as a broker only (docs/moving.md). Never put those logs back."
+        )
+    elif target.old_cluster is None:
         yield "- Never start a data directory from before the restore again."
         yield (
             "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "

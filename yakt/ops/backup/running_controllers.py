@@ -1,4 +1,4 @@
-"""Asks Kafka's controllers whether they run, before one of them is restored.
+"""Asks Kafka's controllers whether they run, before one of them is restored, or nodes replace them.
 
 The restored controller has an epoch that is a million higher, so it would take over a quorum that works, and all that
 is newer than the backup would be lost. `running_voters` does the same for YAKt's own nodes, and has the same answers.
@@ -78,6 +78,32 @@ def check_controllers(
             )
     for warning in _warnings(found, [] if named else [one for one in backup.voters if one not in known]):
         complain(f"warning: {warning}")
+
+
+def check_combined_servers(backup: Backup, cluster_id: str) -> None:
+    """Raise RefusedError if the quorum of the combined servers that nodes replace still works, and warn if it may.
+
+    The nodes would lack the topics and the ISR changes that this quorum still commits, so brokers would lose records.
+    """
+    addresses = list(dict.fromkeys(_addresses_in(backup).values()))
+    settings = ClientSettings(client_id="yakt-restore", silence_s=ANSWER_S)
+    found = trio.run(_ask_all, addresses, settings, cluster_id, backup.snapshot_id)
+    for address, one in found.items():
+        if isinstance(one, Answered) and one.leader_id is not None:
+            raise RefusedError(
+                "CONFLICT",
+                f"nothing was changed: Kafka's controller at {address} still runs, and says that server "
+                f"{one.leader_id} leads. Stop all servers, and then choose the most recent log. To try a restore "
+                "while they run, use another `id` in [cluster]",
+            )
+    advice = "If so, stop it, empty this node's directory, and restore again from the most recent log."
+    if not found:
+        complain(f"warning: a Kafka server may still run: the source does not have their addresses. {advice}")
+    for address, one in found.items():
+        if isinstance(one, Silent | NotReached):
+            complain(f"warning: a Kafka server may still run at {address} ({one.why}). {advice}")
+        elif one is not None and one.takes_votes:
+            complain(f"warning: a Kafka server seems to run at {address}, without a leader. {advice}")
 
 
 def _warnings(found: dict[Address, Answered | Silent | NotReached | None], unnamed: list[int]) -> Iterator[str]:
