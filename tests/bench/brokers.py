@@ -30,7 +30,8 @@ from typing import NamedTuple, TypeAlias
 import pytest
 
 from tests.bench.compare import DISTURBED
-from tests.bench.quorums import LoadError, Quorum, kafka_quorum, new_certificates, yakt_quorum
+from tests.bench.quorums import NODES, LoadError, Quorum, kafka_quorum, new_certificates, yakt_quorum
+from tests.bench.signs import read_suspicions
 from tests.kafka.lab.compiler import WARM_SHARE
 from tests.support.releases import SOURCES, check_out
 from yakt.errors import ConfigError
@@ -85,6 +86,7 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--rounds", type=int, default=3, help="(default: 3)")
     add("--warm", type=float, default=900.0, help="seconds within which Kafka must be warm (default: 900)")
     add("--detect-crashes", action="store_true", help="set detect_broker_crashes for the working tree's nodes")
+    add("--demote", action="store_true", help="also demote on all signs; a sign in a scenario or crowd is a failure")
     add("--scenarios", action="store_true", help="run the scenarios instead of the cells")
     add("--brokers", type=int, default=1000, help="in the scenarios (default: 1000)")
     add("--partitions", type=int, default=200_000, help="in the scenarios (default: 200000)")
@@ -130,7 +132,14 @@ def quorums_of(arguments: argparse.Namespace, scratch: Path) -> dict[str, Start]
     certificates = new_certificates(new_directory()) if arguments.tls else None
     start_yakt = partial(yakt_quorum, for_crowds=bool(arguments.crowds))
     quorums: dict[str, Start] = {
-        "yakt": partial(start_yakt, SOURCES, new_directory(), certificates, detects_crashes=arguments.detect_crashes)
+        "yakt": partial(
+            start_yakt,
+            SOURCES,
+            new_directory(),
+            certificates,
+            detects_crashes=arguments.detect_crashes,
+            demotes=arguments.demote,
+        )
     }
     if arguments.before:
         sources = check_out(arguments.before, new_directory())
@@ -150,6 +159,14 @@ def keep_logs(name: str, quorum: Quorum) -> None:
     for log in quorum.directory.glob("*.log"):
         shutil.copy(log, kept)
     print(f"{name} has failed, or held a needless election. Its logs are in {kept}")
+
+
+def report_suspicions(quorum: Quorum) -> bool:
+    """Print the signs and the demotions in the log of YAKt's nodes. Returns whether there were any."""
+    logs = [read_suspicions(quorum.directory / f"node{node}") for node in NODES]
+    found = max(logs, key=lambda one: len(one.signs))  # A node that was killed lacks the end of the log.
+    print(f"signs of degraded brokers: {found.signs or 'none'}; demoted: {found.demoted or 'none'}")
+    return bool(found.signs)
 
 
 def warm_up(load: Callable[..., dict[str, Figures]], limit_s: float) -> None:
@@ -270,6 +287,8 @@ def measure_scenarios(
                 )
             except LoadError as exc:
                 measured[name], failed[name, "the scenarios"] = exc.measured, str(exc)
+            if name == "yakt" and arguments.demote and report_suspicions(quorum):
+                failed.setdefault((name, "the scenarios"), "a healthy broker was taken for a degraded one")
             needless = [one["elections"] > (scenario == "leader is killed") for scenario, one in measured[name].items()]
             if any(needless) or (name, "the scenarios") in failed:
                 keep_logs(name, quorum)

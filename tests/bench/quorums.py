@@ -10,6 +10,7 @@ from pathlib import Path
 import attrs
 
 from tests.bench.compare import free_ports, running
+from tests.bench.signs import ALL_SIGNS
 from tests.kafka.lab.compare import UntunedController
 from tests.kafka.lab.kafka_controller import AT_3_9
 from tests.kafka.lab.tools import running_tools
@@ -96,6 +97,7 @@ def yakt_quorum(
     *,
     for_crowds: bool = False,
     detects_crashes: bool = False,
+    demotes: bool = False,
 ) -> Iterator[Quorum]:
     """Nodes with the default settings. `for_crowds` adds HTTP and, with certificates, requires authentication."""
     ports = free_ports(12)
@@ -117,7 +119,9 @@ def yakt_quorum(
         if certificates is not None:
             own = certificates / f"node{node}"
             text += f'tls = {{ certificate = "{own}.pem", key = "{own}.key", authorities = "{certificates}/ca.pem" }}\n'
-        if detects_crashes:
+        if demotes:
+            text += f"controller.demote_brokers_on = {json.dumps(ALL_SIGNS)}\n"
+        if detects_crashes or demotes:
             text += "controller.detect_broker_crashes = true\n"
         if for_crowds:
             text += f'http.listen = "127.0.0.1:{http_ports[node - 1]}"\n'

@@ -27,6 +27,7 @@ from tests.kafka.lab.kafka_controller import AT_3_9
 from tests.kafka.lab.tools import running_tools
 from tests.kafka.lab.twins import FEATURES, NO_LIMIT, SESSION_MS
 from tests.support.releases import SOURCES, check_out, run_release
+from yakt.client.trio_client import open_client
 from yakt.config.settings import Config
 from yakt.ids import Uuid
 from yakt.kafka import apis
@@ -117,6 +118,14 @@ class GrowingCluster:
         """Fence a broker that never was, so that it is in the ISR of all its partitions."""
         broker_id = max(self.epochs)
         await self.beat(self.worker, broker_id, want_fence=True)
+        del self.epochs[broker_id]
+
+    async def demote(self) -> None:
+        """Demote a broker that was never fenced or demoted. Only YAKt can, at the active controller's line port."""
+        broker_id = max(self.epochs)
+        async with open_client(str(self.voters[self.worker.ports[0]].line_address)) as client:
+            answer = await client.ask_line(f"BROKER DEMOTE {broker_id}", timeout=PATIENCE_S)
+        assert answer.pairs["moved"], answer
         del self.epochs[broker_id]
 
     async def delete(self) -> None:
@@ -252,6 +261,8 @@ async def measure(name: str, sizes: Sequence[int], directory: Path, restarts: bo
                 say(f"memory of a voter: {max(map(resident_kb, voters)) / 1024:.0f} MB")
                 affected = size * REPLICATION // len(BROKERS)
                 say(f"fence a broker with {affected:,} of them:", await cluster.time_writes(cluster.fence))
+                if name == "yakt":
+                    say("demote such a broker:", await cluster.time_writes(cluster.demote))
                 say(f"create a topic with {LARGE:,}:", await cluster.time_writes(partial(cluster.create, 1, LARGE)))
                 say("delete it:", await cluster.time_writes(cluster.delete))
             if restarts:  # only at the end, because Kafka is cold afterwards
