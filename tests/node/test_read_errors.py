@@ -124,6 +124,15 @@ async def test_the_leadership_reaches_the_only_voter_that_can_read_its_log():
     assert (cluster.elect().id, has_caught_up(cluster)) == (5, True)
 
 
+async def test_the_stuck_follower_is_not_chosen_even_before_it_counts_as_lagging(monkeypatch):
+    monkeypatch.setattr(failed_fetches.VoterPlanner, "possible_successors", lambda *_: [2, 3])
+    cluster, (leader, _) = await with_lagging_follower()
+    leader.fail(errno.ESTALE, "read", suffix=FIRST_SEGMENT)
+    async with scrubbing(leader) as run:
+        await run(4.5)
+    assert cluster.elect().id == 3
+
+
 async def test_another_voter_is_asked_if_a_handover_fails(monkeypatch):
     cluster, (leader, *_) = await with_lagging_follower(4)
     leader.fail(errno.ESTALE, "read", suffix=FIRST_SEGMENT)

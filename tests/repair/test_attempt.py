@@ -297,6 +297,14 @@ def test_one_directory_may_reach_the_disk_before_the_others_even_after_a_second_
         assert node.batches == LOG
 
 
+def test_a_finished_repair_is_durable_before_the_store_is_opened():
+    node = flipped(stopped(1), 20)
+    node.repair.attempt({2: stopped(2).start().supply()}, may_lose_history=False)
+    repaired = node.disk.contents()
+    node.disk.crash(lambda _: 0)
+    assert node.disk.contents() == repaired
+
+
 def test_only_the_old_files_of_the_last_repair_are_kept_and_they_are_durable():
     node, peer = stopped(1), stopped(2).start()
     for index in (2, 20):
