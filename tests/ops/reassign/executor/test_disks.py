@@ -80,6 +80,7 @@ async def test_a_volume_is_recognized_although_its_first_figures_were_misleading
     first, _ = kafka.mount(2, 100 * K, 100 * K)
     kafka.create("resident", [2], [2], size=12 * K)
     move_to_broker_2(kafka, path, 30 * K, 30 * K)
+    first.other = 2 * K
     later(nursery, 0.03, lambda: kafka.with_one_volume.add(2))
     later(nursery, 5, lambda: setattr(first, "other", 20 * K))
     assert len((await apply_for(8, kafka, path)).of("skipped")) == 1
