@@ -44,6 +44,7 @@ def refusal(files: Files) -> CredentialsError:
         ("certificate", r"perl -0pe 's/-\n-/--/' crt > x; mv x crt", "has no newline between two PEM blocks"),
         ("authorities", 'printf %s "$(cat ca)" "$(cat ca)" > x; mv x ca', "has no newline between two PEM blocks"),
         ("certificate", f"{PKCS12} x; mv x crt", "is PKCS#12"),
+        pytest.param("certificate", f"{PKCS12} x -legacy; mv x crt", "is PKCS#12", marks=pytest.mark.external),
         ("key", f"{PKCS12} x; mv x key", "is PKCS#12"),
         ("authorities", "openssl pkcs12 -export -nokeys -in ca -passout pass: -out x; mv x ca", "is PKCS#12"),
         ("authorities", "openssl x509 -in ca -outform DER -out x; mv x ca", "seems to be DER"),

@@ -129,11 +129,15 @@ def _other_form(data: bytes, part: Part, file: str) -> str | None:
 
 
 def _from_pkcs12(part: Part, file: str) -> str:
-    """The commands that convert a PKCS#12 file. Such a file holds a certificate with its key, so both are extracted."""
-    read = f"openssl pkcs12 -in {file}"
+    """The commands that convert a PKCS#12 file. Such a file holds a certificate with its key, so both are extracted.
+
+    OpenSSL 3 needs -legacy for old ciphers, but OpenSSL 1 and LibreSSL reject that option, so it is the second attempt.
+    """
+    outputs = ["-nokeys -out certificate.pem", "-nocerts -nodes -out key.pem"]
     if part == "authorities":
-        return f"{read} -nokeys -cacerts -out authorities.pem"
-    return f"{read} -nokeys -out certificate.pem; {read} -nocerts -nodes -out key.pem"
+        outputs = ["-nokeys -cacerts -out authorities.pem"]
+    commands = [f"openssl pkcs12 -in {file} {output}" for output in outputs]
+    return "; ".join(f"{command} || {command} -legacy" for command in commands)
 
 
 def _damage(data: bytes, file: str) -> str | None:

@@ -20,6 +20,8 @@ META_PROPERTIES = "meta.properties"
 LOCK = "yakt.lock"
 """The lock file. Kafka's metadata shell locks `.lock`; a different name lets it read the directory of a running
 node."""
+NO_DATA = frozenset({LOCK, "lost+found"})
+"""The entries that a data directory may contain and still count as empty."""
 RECOVERY_POINT = "yakt.recovery-point"
 VOTER_DIRECTORIES = "yakt.voter-directories"
 VOTERS = "yakt.voters"

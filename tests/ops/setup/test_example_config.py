@@ -150,7 +150,7 @@ def test_away_from_the_controllers_directory_the_gaps_are_named(translate: Trans
 @pytest.mark.parametrize(
     ("line", "words"),
     [
-        ("process.roles=broker,controller", "is also a broker"),
+        ("process.roles=broker,controller\ncontroller.quorum.voters=", "names the voters"),
         ("process.roles=broker", "give the file of a controller"),
         ("node.id=7", "belongs to node 3001"),
         ("node.id=3001 # first", "node.id must be a whole number"),

@@ -24,14 +24,11 @@ from yakt.storage.snapshots import SnapshotFiles
 from yakt.storage.store import open_store
 from yakt.wire.snapshot import SnapshotEncoder
 
-_NO_DATA = frozenset({fmt.LOCK, "lost+found"})
-"""The entries that a data directory may contain and still count as empty."""
-
 
 def check_empty(directory: Path) -> None:
     """Raise RefusedError if there is anything in the directory. It need not exist."""
     try:
-        found = sorted({path.name for path in directory.iterdir()} - _NO_DATA)
+        found = sorted({path.name for path in directory.iterdir()} - fmt.NO_DATA)
     except FileNotFoundError:
         return
     except OSError as exc:

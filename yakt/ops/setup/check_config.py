@@ -13,8 +13,12 @@ from yakt.config.file import load_config
 from yakt.config.password_file import read_password
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
+from yakt.metadata.printable import printable
 from yakt.net.listening import find_address_problem, is_loopback
 from yakt.ops.setup import dry_start
+from yakt.ops.setup.kafka_server import read_server
+from yakt.ops.setup.migration_checks import check_migration
+from yakt.ops.setup.property_advice import FOR_BROKERS, NOTHING_TO_DO
 from yakt.storage.format import LOG_DIRECTORY
 
 FOUND_TROUBLE = 5
@@ -28,6 +32,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         help="a node's configuration file; if several are given, they must belong to the same cluster",
     )
+    parser.add_argument(
+        "--from-kafka",
+        type=Path,
+        metavar="PROPERTIES",
+        help="check whether the node can replace the Kafka controller or combined server that has this properties "
+        "file; Kafka can keep running",
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -36,6 +47,8 @@ def run(arguments: argparse.Namespace) -> int:
     A problem specific to this machine, such as a missing address, is an error if the node's data directory is here.
     Otherwise it is a warning, because the file may be for another machine.
     """
+    if arguments.from_kafka is not None:
+        return _check_migration(arguments.file, arguments.from_kafka)
     configs: dict[Path, Config] = {}
     problems: list[str] = []
     for path in arguments.file:
@@ -62,6 +75,31 @@ def run(arguments: argparse.Namespace) -> int:
     for warning in (*remarks, *certificate_warnings(configs)):
         print(warning, file=sys.stderr)
     return FOUND_TROUBLE if problems else 0
+
+
+def _check_migration(files: list[Path], properties: Path) -> int:
+    """Print the obstacles to a migration, and what the operator has to judge. Raises ConfigError."""
+    if len(files) > 1:
+        raise ConfigError([f"--from-kafka checks one node, but {len(files)} files were given: run it on each machine"])
+    [file] = files
+    server = read_server(properties)
+    translation = server.translation
+    if not translation.is_controller:
+        raise ConfigError([f"{properties}: no node replaces a separate broker: give the file of a controller"])
+    findings = check_migration(server, file)
+    unchecked = [
+        f"{key}: {advice}"
+        for key, advice in translation.left.items()
+        if key not in translation.checked and advice not in FOR_BROKERS and not advice.startswith(NOTHING_TO_DO)
+    ]
+    for kind, lines in (("not checked", unchecked), ("warning", findings.warnings), ("obstacle", findings.obstacles)):
+        for line in lines:
+            print(printable(f"{file}: {kind}: {line}"), file=sys.stderr)
+    if findings.obstacles:
+        return FOUND_TROUBLE
+    but = ", but see to the properties that were not checked" if unchecked else ""
+    print(f"{file}: no obstacle to the migration was found on this machine{but}")
+    return 0
 
 
 def _start_warnings(config: Config) -> Iterator[str]:

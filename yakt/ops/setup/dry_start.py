@@ -119,16 +119,18 @@ def _log_problems(config: Config) -> list[str]:
     return [*unsupported_features(feature_levels(image)), *obstacles_in(image)]
 
 
-def machine_problems(config: Config) -> Iterator[str]:
+def machine_problems(config: Config, *, held_by_kafka: bool = False) -> Iterator[str]:
     """Why this machine could not serve the listeners, each with its place in the file.
 
-    The ports of a node that runs are in use by that node, so then only the hosts are tried.
+    The ports of a node that runs are in use by that node, so then only the hosts are tried. With `held_by_kafka`,
+    the same applies to the Kafka port, which the node will take over from a controller that still runs.
     """
     if config.http is not None and (missing := missing_packages_problem()):
         yield missing
     is_running = is_in_use(config.node.data)
     for name, listener in config.listeners.items():
-        if error := _bind_error(listener.listen._replace(port=0) if is_running else listener.listen):
+        is_held = is_running or (held_by_kafka and name == "kafka")
+        if error := _bind_error(listener.listen._replace(port=0) if is_held else listener.listen):
             yield f"{explain_listen_error(error, listener.listen)} @ $.{name}.listen"
 
 

@@ -1,22 +1,20 @@
-"""`yakt example-config`. With `--from-kafka`, it converts the properties of a Kafka controller."""
+"""`yakt example-config`. With `--from-kafka`, it converts the properties of a Kafka server."""
 
 import argparse
 import json
-import shlex
-from collections.abc import Mapping
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from yakt.config import example
-from yakt.config.file import load_config
-from yakt.errors import CodecError, ConfigError
-from yakt.logfiles.files import LogFileError, UnreadableError
-from yakt.logfiles.state import load_image
+from yakt.errors import ConfigError
 from yakt.metadata.printable import printable
-from yakt.net.address import Address
-from yakt.ops.setup import growing
-from yakt.ops.setup.kafka_properties import Setting, Stored, Translation
-from yakt.storage import format as fmt
-from yakt.storage.properties import read_properties
+from yakt.ops.setup import combined, growing, migration_steps
+from yakt.ops.setup.kafka_properties import Setting
+from yakt.ops.setup.kafka_server import KafkaServer, read_server
+from yakt.ops.setup.migration_checks import check_migration
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -25,7 +23,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     places.add_argument(
         "--from-kafka", type=Path, metavar="FILE",
         help="convert the properties file of a Kafka controller into the configuration of a node that replaces it; "
-            "the directory is then optional",
+            "a combined server also gets a new file for its broker. FILE is not changed, and the directory is optional",
     )  # fmt: skip
     places.add_argument(
         "--update", type=Path, metavar="FILE", help="add the voters given with --voters to this configuration file"
@@ -54,51 +52,65 @@ def run(arguments: argparse.Namespace) -> int:
         return example.run(arguments) if arguments.join is None else growing.join(arguments)
     if arguments.id is not None or arguments.host is not None:
         raise ConfigError(["--id and --host belong to --join; --from-kafka takes both from the properties"])
-    source: Path = arguments.from_kafka
-    try:
-        properties = read_properties(source)
-    except ValueError as exc:
-        raise ConfigError([f"{source}: {exc}"]) from None
-    translation = Translation(properties, str(source))
-    translation.translate(_read_directory(Path(translation.data), translation.node_id))
-    file = (arguments.directory or Path()) / f"node{translation.node_id}.toml"
-    heading = "# A node that replaces a Kafka controller. docs/configuration.md has all settings.\n"
-    example.write_new(file, heading + "".join(_format_table(*table) for table in translation.tables.items()))
-    carried = len(translation.taken - translation.left.keys())
-    lines = [f"{file}: written; {carried} of the {len(properties)} properties carry over."]
-    if translation.left:
-        lines += [
-            "These do not carry over, or need manual steps:",
-            *(f"  {key}: {what}" for key, what in translation.left.items()),
-        ]
-    if translation.steps:
-        lines += ["Before the migration:", *(f"  {step}" for step in translation.steps)]
-    try:
-        load_config(file)
-    except ConfigError as exc:
-        lines += ["The node cannot start with the file yet:", *(f"  {problem}" for problem in exc.problems)]
-    lines += ["Check it, and start the node once all controllers are stopped, as docs/moving.md says:"]
-    lines += [f"  yakt {command} {shlex.quote(str(file))}" for command in ("check-config", "serve")]
-    print("\n".join(map(printable, lines)))
+    _convert(read_server(arguments.from_kafka), arguments.directory or Path())
     return 0
 
 
-def _read_directory(data: Path, node_id: int) -> Stored:
-    """Read the controller's directory; the result is empty if it is not on this machine. Nothing is written, so the
-    controller may be running.
-    """
-    try:
-        identity = fmt.parse_meta_properties((data / fmt.META_PROPERTIES).read_bytes())
-        if identity.node_id != node_id:
-            raise ConfigError([f"{data}: belongs to node {identity.node_id}, but node.id is {node_id}"])
-        in_log = load_image(data).voters if any(data.glob(f"{fmt.LOG_DIRECTORY}/0*")) else None
-    except (FileNotFoundError, NotADirectoryError):
-        return Stored()
-    except (OSError, CodecError, LogFileError, UnreadableError) as exc:
-        raise ConfigError([f"the controller's directory {data} cannot be read: {exc}"]) from None
-    voters = () if in_log is None else in_log.voters
-    listeners = {int(one.id): Address(at.host, at.port) for one in voters for at in one.endpoints[:1]}
-    return Stored(identity.cluster_id, listeners)
+def _convert(server: KafkaServer, directory: Path) -> None:
+    """Write the files that replace the server's properties, and print the obstacles and the steps."""
+    translation = server.translation
+    node_file = directory / f"node{translation.node_id}.toml"
+    broker_file = directory / f"broker{translation.server_id}.properties"
+    _write_files(server, node_file, broker_file)
+    lines = []
+    if translation.is_broker:
+        lines.append(f"{broker_file}: written, with mode 0600: make sure that the broker's user can read it.")
+    if not translation.is_controller:
+        lines += migration_steps.for_broker(server, broker_file)
+    elif translation.has_combined_voters:
+        lines += [*_report(server, node_file), *migration_steps.for_combined_quorum(server, node_file, broker_file)]
+    else:
+        lines += [*_report(server, node_file), *migration_steps.for_controller(server, node_file)]
+    print("\n".join(map(printable, lines)))
+
+
+def _write_files(server: KafkaServer, node_file: Path, broker_file: Path) -> None:
+    """Write a file for each role of the server, or none. No existing file is replaced."""
+    translation = server.translation
+    with ExitStack() as undo:
+        if translation.is_controller:
+            heading = "# A node that replaces a Kafka controller. docs/configuration.md has all settings.\n"
+            tables = "".join(_format_table(*table) for table in translation.tables.items())
+            example.write_new(node_file, heading + tables)
+            undo.callback(node_file.unlink)
+        if translation.is_broker:
+            try:
+                broker_file.parent.mkdir(parents=True, exist_ok=True)
+                with open(broker_file, "xb", opener=partial(os.open, mode=0o600)) as out:  # It may have passwords.
+                    undo.callback(broker_file.unlink)
+                    out.write(combined.broker_file(server.text, translation.nodes))
+            except FileExistsError:
+                raise ConfigError([f"{broker_file}: already exists; choose another directory"]) from None
+            except OSError as exc:
+                raise ConfigError([f"{broker_file}: cannot be written: {exc.strerror}"]) from None
+        undo.pop_all()
+
+
+def _report(server: KafkaServer, node_file: Path) -> Iterator[str]:
+    translation = server.translation
+    findings = check_migration(server, node_file)
+    carried = len(translation.taken - translation.left.keys())
+    but = ", but there are obstacles" if findings.obstacles else ""
+    yield f"{node_file}: written; {carried} of the {translation.property_count} properties carry over{but}."
+    sections = {
+        "These do not carry over, or need manual steps:": [f"{key}: {what}" for key, what in translation.left.items()],
+        "Before the migration:": [*translation.steps, *findings.warnings],
+        "Do not stop Kafka before these obstacles are removed:": findings.obstacles,
+    }
+    for heading, entries in sections.items():
+        if entries:
+            yield heading
+            yield from (f"  {entry}" for entry in entries)
 
 
 def _format_table(name: str, table: Mapping[str, Setting]) -> str:

@@ -4,18 +4,21 @@ Every property is either converted, or gets a sentence that says what to do abou
 """
 
 import re
+import shlex
 from collections.abc import Mapping, Sequence
+from pathlib import PurePath
 from typing import TypeAlias
 
 import attrs
 
 from yakt.errors import ConfigError
 from yakt.kafka.jaas import jaas_options
-from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.metadata.broker_properties import PROPERTIES, parse_properties
 from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX, split_list
 from yakt.net.address import Address
 from yakt.net.principal_rules import check_rules
+from yakt.ops.setup.combined import node_id_for
+from yakt.ops.setup.property_advice import FOR_BROKERS, NOTHING_TO_DO, advice_for
 
 Setting: TypeAlias = bool | int | str | Sequence["Setting"] | Mapping[str, "Setting"]
 PEER_PORT, LINE_PORT = 7101, 7201
@@ -50,38 +53,18 @@ _LIMITS = {
 }
 """For each property: the value up to which Kafka treats it as unlimited, and the minimum of the node's setting."""
 
-_ADVICE = {
-    r".*\.policy\.class\.name": "nodes do not run policy plugins, so requests that this policy rejects will be "
-    "accepted: restrict users with ACLs",
-    r"principal\.builder\.class": "a principal is the login name, or is derived from the certificate by `principal` in "
-    "[tls]: check that ACLs and super users have these names",
-    r"client\.quota\.callback\.class": "nodes enforce only the quotas of QUOTA SET",
-    r"delegation\.token\..*": "nodes do not issue or renew delegation tokens: give their users passwords first",
-    r"(kafka\.)?metrics?\..*": "nodes have /metrics for Prometheus instead: add a table [http]",
-    r"config\.providers.*": "nodes do not support config providers: write the actual values where a line of this "
-    "report asks for them",
-    r"unclean\.leader\.election\.interval\.ms": "nodes do this every five minutes; PARTITION LEADER does it at once",
-    r"controller\.quorum\.auto\.join\.enable": "a node becomes a voter by QUORUM ADD",
-    r"max\.connection.*": "nodes have limits of their own; QUOTA SET connection_creation_rate limits an address",
-    r"connections\.max\.reauth\.ms": "nothing to do: a login ends when its password changes, and a broker's "
-    "when its credential is deleted",
-    r"ssl\.(cipher\.suites|enabled\.protocols|protocol)": "nodes support TLS 1.2 and 1.3, with the ciphers of OpenSSL",
-    r".*callback\.handler\.class|sasl\.(kerberos|oauthbearer)\..*": "nodes know only the passwords of SCRAM SET: give "
-    "each user one, and let it log in with SCRAM or PLAIN",
-    r"(ssl|sasl)\..*": "nothing to do: the listener for brokers does not need it",
-    r"(log\.|message\.max\.bytes|compression\.).*": "keep it in the brokers' files; a node reports Kafka's default, or "
-    "that of CONFIG SET broker/, for a topic that has no value of its own",
-}
-"""Advice for a property that is not converted. The first pattern that matches its name applies."""
-_FOR_LISTENER = re.compile(r"listener\.name\.[^.]*\.(?:(?:plain|scram-sha-\d+|gssapi|oauthbearer)\.)?")
-
 
 @attrs.frozen
 class Stored:
-    """What the controller's directory says: the cluster's id, and the voters' listeners if its log has them."""
+    """What the server's directory says. The cluster id and the collections are empty if it is on another machine."""
 
-    cluster_id: str = ""
-    voters: Mapping[int, Address] = attrs.Factory(dict)
+    cluster_id: str
+    voters: Mapping[int, Address]
+    """The listeners of the voters, which only the log of a dynamic quorum has."""
+    brokers: frozenset[int]
+    unfenced_brokers: frozenset[int]
+    beside: PurePath
+    """Where new directories can be created: near the metadata directory, but outside all log directories."""
 
 
 class Translation:
@@ -96,25 +79,45 @@ class Translation:
         """Advice for each property that does not carry over, or needs manual steps."""
         self.steps: list[str] = []
         """What else has to be done or known before the move."""
-        self._check_roles()
-        self.node_id = self._number(
+        self.obstacles: list[str] = []
+        """Why a migration with these properties would certainly fail."""
+        self.checked: set[str] = set()
+        """The keys of `left` for which `migration_checks` can tell whether the operator has acted."""
+        self.plain_users: dict[str, str] = {}
+        """The PLAIN passwords of the controller's listener, by user."""
+        self.voters: dict[int, Address] = {}
+        """The listeners of Kafka's voters, by their ids."""
+        self.nodes: dict[int, Address] = {}
+        """The same listeners, by the ids of the nodes that take them over."""
+        self.has_combined_voters = False
+        """Whether the quorum has a combined server. All nodes then get new ids and directories: see `combined`."""
+        self.property_count = len(properties)
+        self._roles = split_list(self._required("process.roles"))
+        self.is_broker = "broker" in self._roles
+        self.is_controller = "controller" in self._roles
+        self.server_id = self._number(
             "broker.id" if "broker.id" in properties and "node.id" not in properties else "node.id"
         )
-        directories = split_list(self._take("metadata.log.dir") or self._take("log.dirs") or self._take("log.dir"))
+        self.node_id = self.server_id
+        self.log_dirs = split_list(self._take("log.dirs") or self._take("log.dir") or "/tmp/kafka-logs")
+        directories = split_list(self._take("metadata.log.dir")) or self.log_dirs
         self.data = directories[0] if directories else "/tmp/kafka-logs"
         self.taken |= {"log.dirs", "log.dir", "broker.id"} & properties.keys()
         names = split_list(self._required("controller.listener.names").upper())
-        self._listener = names[0]
+        self.listener = names[0]
         if len(names) > 1:
             self.left["controller.listener.names"] = (
                 f"a node has one listener for Kafka, {names[0]}: switch all brokers and tools to that one first"
             )
 
     def translate(self, stored: Stored) -> None:
-        """Fill `tables`, `left` and `steps`."""
+        """Fill in the attributes. A separate broker gets no tables, because no node replaces it."""
+        self._choose_ids(stored)
+        if not self.is_controller:
+            return
         self._place(stored)
         protocol = self._protocol()
-        self.tables["kafka"] |= {"protocol": protocol, "listener_name": self._listener}
+        self.tables["kafka"] |= {"protocol": protocol, "listener_name": self.listener}
         for key, (table, setting) in NUMBERS.items():
             if self._take(key):
                 number = self._number(key)
@@ -131,11 +134,20 @@ class Translation:
         self._access(protocol)
         if protocol.endswith("SSL"):
             self._tls()
+        mechanism = ""
         if protocol.startswith("SASL_"):
-            self._logins()
+            mechanism = self._logins()
+        self._advise_on_the_rest(mechanism)
+
+    def _advise_on_the_rest(self, mechanism: str) -> None:
         for key in self._properties:
-            if key not in self.taken:
-                self.left.setdefault(key, _advice(key))
+            if key in self.taken:
+                continue
+            advice = advice_for(key, self.listener, mechanism)
+            if self.is_broker and advice in FOR_BROKERS:
+                self.taken.add(key)  # The broker's new file has it.
+            else:
+                self.left.setdefault(key, advice)
 
     def _broker_properties(self) -> None:
         entries = [f"{key}={value}" for key in sorted(PROPERTIES) if (value := self._take(key))]
@@ -183,7 +195,7 @@ class Translation:
 
     def _key_for_listener(self, key: str) -> str:
         """The property that applies to the controller's listener."""
-        own = f"listener.name.{self._listener.lower()}.{key}"
+        own = f"listener.name.{self.listener.lower()}.{key}"
         return own if own in self._properties else key
 
     def _take_for_listener(self, key: str) -> str:
@@ -200,21 +212,32 @@ class Translation:
         """The address of the controller's listener in a list such as `CONTROLLER://:9093,OTHER://:9094`."""
         for entry in split_list(self._take(key)):
             name, _, address = entry.partition("://")
-            if name.upper() == self._listener:
+            if name.upper() == self.listener:
                 return self._address(key, address)
         return None
 
-    def _check_roles(self) -> None:
-        roles = split_list(self._required("process.roles"))
-        if "controller" not in roles:
-            raise self._fault(f"process.roles is {','.join(roles)[:40]}, not controller: give the file of a controller")
-        if "broker" in roles:
-            raise self._fault(
-                "this server is also a broker (combined mode), and cannot be migrated: move to dedicated controllers "
-                "first"
-            )
+    # --- ids and addresses
 
-    # --- addresses
+    def _choose_ids(self, stored: Stored) -> None:
+        self.voters = self._voters(stored)
+        # A dedicated controller may once have been a combined server, whose fenced broker was never unregistered.
+        brokers = stored.brokers if self.is_broker else stored.unfenced_brokers - {self.server_id}
+        self.has_combined_voters = (self.is_broker and self.is_controller) or not brokers.isdisjoint(self.voters)
+        if not self.is_controller and not (self.is_broker and self.has_combined_voters):
+            raise self._fault(
+                f"process.roles is {','.join(self._roles)[:40]}, not controller: give the file of a controller. A "
+                f"broker needs a new file only if its controllers are combined servers, and {self.data} shows none"
+            )
+        if not self.has_combined_voters:
+            self.nodes = self.voters
+            return
+        if not self.voters:
+            raise self._fault(
+                f"neither controller.quorum.voters nor a metadata log in {self.data} names the voters: run this "
+                "command on the server's machine, as a user who can read that directory"
+            )
+        self.node_id = node_id_for(self.server_id, self.voters, stored.brokers)
+        self.nodes = {node_id_for(voter, self.voters, stored.brokers): at for voter, at in self.voters.items()}
 
     def _voters(self, stored: Stored) -> dict[int, Address]:
         """The voters in the log take precedence over those in the properties, as in Kafka."""
@@ -234,8 +257,8 @@ class Translation:
         """
         listen = self._endpoint("listeners")
         if listen is None:
-            raise self._fault(f"listeners has no {self._listener}://HOST:PORT, which controller.listener.names names")
-        voters = self._voters(stored)
+            raise self._fault(f"listeners has no {self.listener}://HOST:PORT, which controller.listener.names names")
+        voters = self.nodes
         advertised = self._endpoint("advertised.listeners")
         if advertised is None or advertised.is_wildcard:
             advertised = voters.get(self.node_id, listen)
@@ -246,9 +269,10 @@ class Translation:
         places = {node: list(hosts.values())[:at].count(host) for at, (node, host) in enumerate(hosts.items())}
         peers = {node: str(Address(host, PEER_PORT + places[node])) for node, host in hosts.items()}
         own = places[self.node_id]
+        data = str(stored.beside / f"yakt-node{self.node_id}") if self.has_combined_voters else self.data
         self.tables |= {
             "cluster": {"id": stored.cluster_id, "voters": [{"id": node, "address": peers[node]} for node in voters]},
-            "node": {"id": self.node_id, "data": self.data},
+            "node": {"id": self.node_id, "data": data},
             "peer": {"listen": str(Address(listen.host, PEER_PORT + own)), "advertised": peers[self.node_id]},
             "line": {"listen": f"127.0.0.1:{LINE_PORT + own}"},
             "kafka": {"listen": str(listen), "advertised": str(advertised)},
@@ -270,8 +294,8 @@ class Translation:
     def _protocol(self) -> str:
         entries = (entry.partition(":") for entry in split_list(self._take("listener.security.protocol.map").upper()))
         known = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-        default = self._listener if self._listener in known else "PLAINTEXT"
-        protocol = {name.strip(): value.strip() for name, _, value in entries}.get(self._listener, default)
+        default = self.listener if self.listener in known else "PLAINTEXT"
+        protocol = {name.strip(): value.strip() for name, _, value in entries}.get(self.listener, default)
         if protocol not in known:
             raise self._fault(f"listener.security.protocol.map: {protocol[:40]} is none of {', '.join(known)}")
         return protocol
@@ -334,6 +358,8 @@ class Translation:
         inline = [one for part in parts if self._take(one := self._key_for_listener(f"ssl.{store}.{part}"))]
         if location and kind == "PEM" and not is_locked:
             return location
+        self.checked |= {key, *inline}
+        file = shlex.quote(location)
         private = "umask 077; " if store == "keystore" else ""
         if inline:
             for one in inline:
@@ -343,46 +369,54 @@ class Translation:
             self.left[key] = f"it is not set here: save the {what} in {converted}"
         elif kind == "PEM":
             self.left[key] = (
-                f"its key is encrypted: {private}(openssl pkey -in {location}; "
-                f"sed -n '/BEGIN CERT/,/END CERT/p' {location}) > {converted}"
+                f"its key is encrypted: {private}(openssl pkey -in {file}; "
+                f"sed -n '/BEGIN CERT/,/END CERT/p' {file}) > {converted}"
             )
         else:
-            copy = location if kind == "PKCS12" else f"{converted}.p12"
-            keytool = f"keytool -importkeystore -srckeystore {location} -destkeystore {copy} -deststoretype PKCS12; "
-            convert = f"{'' if copy == location else keytool}openssl pkcs12 -in {copy} {option} -out {converted}"
+            copy = file if kind == "PKCS12" else f"{converted}.p12"
+            keytool = f"keytool -importkeystore -srckeystore {file} -destkeystore {copy} -deststoretype PKCS12; "
+            # OpenSSL 3 needs -legacy for the ciphers of older JDKs, but OpenSSL 1 and LibreSSL reject that option.
+            openssl = f"openssl pkcs12 -in {copy} {option} -out {converted}"
+            convert = f"{'' if copy == file else keytool}{openssl} || {openssl} -legacy"
             self.left[key] = f"nodes read PEM files: {private}{convert}"
         return converted
 
-    def _logins(self) -> None:
+    def _logins(self) -> str:
+        """Advise on SASL, and return the mechanism with which this server logs in at the controllers."""
         key = self._key_for_listener("sasl.enabled.mechanisms")
         mechanisms = split_list(self._take(key).upper() or "GSSAPI")
-        self._take("sasl.mechanism.controller.protocol")
-        if others := [one for one in mechanisms if one != "PLAIN" and not one.startswith("SCRAM-")]:
+        default = "GSSAPI" if "GSSAPI" in mechanisms else mechanisms[0]
+        used = self._take("sasl.mechanism.controller.protocol").upper() or default
+        others = [one for one in mechanisms if one != "PLAIN" and not one.startswith("SCRAM-")]
+        if used in others:
             self.left[key] = (
                 f"nodes do not support {' or '.join(others)}: switch brokers and tools to SCRAM or PLAIN first"
             )
-        prefix = f"listener.name.{self._listener.lower()}."
+            self.checked.add(key)
+            self.obstacles.append(
+                f"the servers log in at {self.listener} with {used}, which nodes do not support: switch that listener "
+                "and sasl.mechanism.controller.protocol to SCRAM or PLAIN. Listeners for clients need no change"
+            )
+        elif others:
+            self.left[key] = (
+                f"{NOTHING_TO_DO} if all brokers log in at the controllers with {used}: their clients can keep "
+                f"{' and '.join(others)}, but tools with --bootstrap-controller cannot"
+            )
+        prefix = f"listener.name.{self.listener.lower()}."
         for bits in (256, 512):
             self._take(f"{prefix}scram-sha-{bits}.sasl.jaas.config")
-        if "PLAIN" not in mechanisms:
-            return
-        key = f"{prefix}plain.sasl.jaas.config"
+        if "PLAIN" in mechanisms:
+            self._plain_logins(f"{prefix}plain.sasl.jaas.config")
+        return used
+
+    def _plain_logins(self, key: str) -> None:
         options = jaas_options(self._take(key))
-        users = ", ".join(option.removeprefix("user_") for option in options if option.startswith("user_"))
+        self.plain_users = {name.removeprefix("user_"): options[name] for name in options if name.startswith("user_")}
+        if users := ", ".join(self.plain_users):
+            self.checked.add(key)
         self.left[key] = (
             f"nodes check PLAIN against SCRAM credentials. Before the controllers stop, give "
             f"{users or 'each user of the JAAS file'} the same password as one: kafka-configs.sh --bootstrap-server "
             "BROKER --alter --entity-type users --entity-name USER --add-config 'SCRAM-SHA-256=[password=PASSWORD]'"
         )
         self.steps.append("Every user with a SCRAM credential can log in at a node, and may do what its ACLs allow.")
-
-
-def _advice(key: str) -> str:
-    prefix = _FOR_LISTENER.match(key)
-    name = key if prefix is None else key[prefix.end() :]
-    for pattern, advice in _ADVICE.items():
-        if re.fullmatch(pattern, name):
-            return advice
-    if name in HARMLESS_KEYS:
-        return "nothing to do: it is for brokers, or tunes Kafka's own server"
-    return "Kafka does not define it, and nodes have no plug-ins: check whether something relies on it"

@@ -1,0 +1,64 @@
+"""Reads the properties file and the metadata directory of a Kafka server. Nothing is written, so the server may run."""
+
+import os
+from pathlib import Path
+
+import attrs
+
+from yakt.errors import CodecError, ConfigError
+from yakt.image.image import MetadataImage
+from yakt.logfiles.files import LogFileError, UnreadableError
+from yakt.logfiles.state import load_image
+from yakt.net.address import Address
+from yakt.ops.setup.combined import directory_beside
+from yakt.ops.setup.kafka_properties import Stored, Translation
+from yakt.storage import format as fmt
+from yakt.storage import properties
+
+
+@attrs.frozen
+class KafkaServer:
+    """A server that is about to be migrated. `image` is None if its metadata log is not on this machine."""
+
+    file: Path
+    text: str = attrs.field(repr=False)
+    translation: Translation
+    stored: Stored
+    image: MetadataImage | None
+    log_dirs: list[Path]
+    """The metadata directory, and then all log directories, as absolute paths without symbolic links."""
+
+
+def read_server(file: Path) -> KafkaServer:
+    """Read and translate a server's properties. Raises ConfigError."""
+    try:
+        text = properties.read_file(file).as_java_reads_it()
+        translation = Translation(properties.parse(text), str(file))
+        log_dirs = [Path(os.path.realpath(one)) for one in (translation.data, *translation.log_dirs)]
+    except ValueError as exc:
+        raise ConfigError([f"{file}: {exc}"]) from None
+    cluster_id, image = _read_directory(Path(translation.data), translation.server_id)
+    voters = () if image is None or image.voters is None else image.voters.voters
+    brokers = [] if image is None else list(image.brokers.rows())
+    stored = Stored(
+        cluster_id=cluster_id,
+        voters={int(one.id): Address(at.host, at.port) for one in voters for at in one.endpoints[:1]},
+        brokers=frozenset(broker.id for broker in brokers),
+        unfenced_brokers=frozenset(broker.id for broker in brokers if not broker.fenced),
+        beside=directory_beside(log_dirs[0], log_dirs),
+    )
+    translation.translate(stored)
+    return KafkaServer(file, text, translation, stored, image, log_dirs)
+
+
+def _read_directory(data: Path, server_id: int) -> tuple[str, MetadataImage | None]:
+    """The cluster id and the metadata, as far as they are on this machine."""
+    try:
+        identity = fmt.parse_meta_properties((data / fmt.META_PROPERTIES).read_bytes())
+        if identity.node_id != server_id:
+            raise ConfigError([f"{data}: belongs to node {identity.node_id}, but node.id is {server_id}"])
+        return identity.cluster_id, load_image(data) if any(data.glob(f"{fmt.LOG_DIRECTORY}/0*")) else None
+    except (FileNotFoundError, NotADirectoryError):
+        return "", None
+    except (OSError, CodecError, LogFileError, UnreadableError) as exc:
+        raise ConfigError([f"the controller's directory {data} cannot be read: {exc}"]) from None

@@ -1,0 +1,165 @@
+"""Finds what would make a migration fail, while Kafka still runs. Nothing is changed, and no connection is opened.
+
+`yakt example-config --from-kafka` runs these checks on the file that it has written, and `yakt check-config
+--from-kafka` repeats them after the operator has acted. The checks are independent, so one obstacle hides no other.
+"""
+
+import os
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import attrs
+
+from yakt.config.certificate_checks import clients_problems, files_of, peers_problem
+from yakt.config.file import parse_config, read_text
+from yakt.config.settings import Config
+from yakt.errors import ConfigError
+from yakt.image.image import MetadataImage
+from yakt.image.lookups import scram_credentials
+from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
+from yakt.metadata.config_keys import split_list
+from yakt.metadata.rows import BROKER_CONFIG
+from yakt.metadata.scram import is_password
+from yakt.net.chain import time_problem
+from yakt.net.pem_files import CredentialsError
+from yakt.ops.setup import dry_start
+from yakt.ops.setup.combined import listener_name
+from yakt.ops.setup.kafka_server import KafkaServer
+from yakt.storage.format import NO_DATA
+
+_CANNOT_START = "the node cannot start with the file yet"
+
+
+@attrs.define
+class Findings:
+    """A migration would fail because of `obstacles`. The operator has to judge the `warnings`."""
+
+    obstacles: list[str] = attrs.Factory(list)
+    warnings: list[str] = attrs.Factory(list)
+
+
+def check_migration(server: KafkaServer, node_file: Path) -> Findings:
+    """Check whether the node of this file can replace the server's controller."""
+    findings = Findings([*server.translation.obstacles, *_metadata_obstacles(server)])
+    try:
+        config = parse_config(read_text(node_file), str(node_file))
+    except ConfigError as exc:
+        findings.obstacles += [f"{_CANNOT_START}: {problem}" for problem in exc.problems]
+        return findings
+    _check_certificate(config, findings)
+    findings.obstacles += _id_obstacles(server, config)
+    if server.translation.has_combined_voters:
+        _check_new_directory(server, config.node.data, findings)
+    elif not dry_start.owner_of(config.node.data) and server.image is not None:
+        findings.obstacles.append(f"{config.node.data} has no metadata: set `data` in [node] to {server.log_dirs[0]}")
+    if server.image is not None:  # Otherwise, this is probably not the node's machine.
+        findings.obstacles += [
+            one for one in dry_start.data_problems(config, node_file) if one not in findings.obstacles
+        ]
+        findings.obstacles += dry_start.machine_problems(config, held_by_kafka=True)
+    return findings
+
+
+def _metadata_obstacles(server: KafkaServer) -> Iterator[str]:
+    image = server.image
+    if image is None:
+        yield (
+            f"{server.translation.data} has no metadata log here, so feature levels, ids, passwords and ports were not "
+            "checked: run this command on the server's machine, as a user who can read that directory"
+        )
+        return
+    yield from unsupported_features(feature_levels(image))
+    yield from obstacles_in(image)
+    yield from _password_obstacles(server, image)
+    if server.translation.is_broker:
+        yield from _dynamic_listeners(server, image)
+
+
+def _password_obstacles(server: KafkaServer, image: MetadataImage) -> Iterator[str]:
+    """Name the PLAIN users of the controller's listener who could not log in at a node."""
+    for user, password in server.translation.plain_users.items():
+        credentials = scram_credentials(image, user)
+        if not any(is_password(password, credential) for credential in credentials):
+            has = "a SCRAM credential with another password" if credentials else "no SCRAM credential"
+            yield (
+                f"the PLAIN user {user} has {has}, and could not log in at a node: use kafka-configs.sh to give it "
+                "one with its PLAIN password"
+            )
+
+
+def _dynamic_listeners(server: KafkaServer, image: MetadataImage) -> Iterator[str]:
+    """A dynamic config overrides the broker's new file, so it must not contain the controller's listener."""
+    broker_id = server.translation.server_id
+    listener = server.translation.listener
+    for config in image.configs.get((BROKER_CONFIG, str(broker_id))) or ():
+        if config.key == "listeners" and listener in map(listener_name, split_list(config.value)):
+            yield (
+                f"broker {broker_id} has a dynamic config `listeners` with {listener}, which a separate broker must "
+                f"not have: put the value into {server.file}, delete the config with kafka-configs.sh, and translate "
+                "the file again"
+            )
+
+
+def _id_obstacles(server: KafkaServer, config: Config) -> Iterator[str]:
+    if server.stored.cluster_id not in ("", config.cluster.id):
+        yield f"`id` in [cluster] is {config.cluster.id}: set it to that of Kafka's cluster, {server.stored.cluster_id}"
+    advice = (
+        "give the node another id, in the files of all nodes and brokers"
+        if server.translation.has_combined_voters
+        else "if that is a combined server, start it, and translate the properties again; if the broker is gone, "
+        "remove it with kafka-cluster.sh unregister"
+    )
+    node_ids = {config.node.id, *(voter.id for voter in config.cluster.voters)}
+    for node_id in sorted(node_ids & server.stored.brokers):
+        yield f"node {node_id} has the id of a registered broker: {advice}"
+
+
+def _check_certificate(config: Config, findings: Findings) -> None:
+    if config.tls is None:
+        return
+    try:
+        certificate = files_of(config.tls).read()
+    except CredentialsError as exc:
+        findings.obstacles.append(f"{_CANNOT_START}: {exc} @ $.tls.{exc.part}")
+        return
+    if refusal := peers_problem(config, certificate, {}):
+        findings.obstacles.append(
+            f"{refusal}. Nodes always check each other's host, and ignore the CN: have a certificate issued with the "
+            "host as a subject alternative name (docs/security.md)"
+        )
+    now = time.time()
+    if problem := time_problem(certificate.chain, now):
+        is_valid = all(link.begins_at <= now < link.expires_at for link in certificate.chain)
+        (findings.warnings if is_valid else findings.obstacles).append(problem)
+    findings.warnings += clients_problems(config, certificate).values()
+
+
+def _check_new_directory(server: KafkaServer, data: Path, findings: Findings) -> None:
+    """Check the directory of a node that gets its metadata from a restore."""
+    real = Path(os.path.realpath(data))
+    if any(map(real.is_relative_to, server.log_dirs)):
+        findings.obstacles.append(
+            f"{data} is in one of Kafka's log directories, where it would keep the broker from starting: change `data` "
+            "in [node]"
+        )
+        return
+    if not data.is_absolute():
+        findings.obstacles.append(
+            f"{data} is a relative path, so the node could start without the restored metadata: make `data` in [node] "
+            "absolute"
+        )
+    with suppress(OSError):  # The dry start reports a directory that cannot be used.
+        if not NO_DATA.issuperset(entry.name for entry in data.iterdir()):
+            findings.obstacles.append(f"{data} is not empty: move it away, or change `data` in [node]")
+    if _device(real) != _device(server.log_dirs[0]):
+        findings.warnings.append(
+            f"{data} is on another file system than {server.log_dirs[0]}: if that is not persistent, as in a "
+            "container, change `data` in [node]"
+        )
+
+
+def _device(path: Path) -> int:
+    """The file system on which a directory is, or would be created."""
+    return next(one for one in (path, *path.parents) if os.path.exists(one)).stat().st_dev

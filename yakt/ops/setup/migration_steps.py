@@ -1,0 +1,66 @@
+"""The steps of docs/moving.md, with the commands for one server. Pure."""
+
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+
+from yakt.ops.setup.combined import format_voters
+from yakt.ops.setup.kafka_server import KafkaServer
+from yakt.storage.format import LOG_DIRECTORY
+
+
+def for_controller(server: KafkaServer, node_file: Path) -> Iterator[str]:
+    """The steps for a quorum of dedicated controllers."""
+    yield "What to do next (docs/moving.md):"
+    yield from _check(server, node_file)
+    yield "2. Stop all controllers, save a copy of their directories, and start all nodes:"
+    yield _command("yakt serve", node_file)
+
+
+def for_combined_quorum(server: KafkaServer, node_file: Path, broker_file: Path) -> Iterator[str]:
+    """The steps for a controller, combined or not, of a quorum that has combined servers."""
+    translation = server.translation
+    metadata = server.log_dirs[0]
+    yield "Combined servers need a FULL STOP: no client is served from step 2 to step 6 (docs/moving.md)."
+    yield "Translate the file of every server first. Finish each step on all machines before you begin the next."
+    if others := sorted(server.stored.brokers - translation.voters.keys()):
+        yield f"That includes the brokers that are not voters: {', '.join(map(str, others))}."
+    yield from _check(server, node_file)
+    yield "2. Stop any separate brokers, and then all other servers at the same time, with SIGTERM."
+    yield "3. Find the voter whose metadata log has the highest epoch, and among those the highest offset:"
+    yield _command("yakt snapshot verify", metadata)
+    yield "4. On the machine of that voter ONLY, restore the node:"
+    yield _command("yakt snapshot restore", metadata, "--config", node_file, "--one-node")
+    yield "5. Start all nodes. Wait until each has as many topics as in step 3: brokers discard those that it lacks."
+    yield _command("yakt serve", node_file)
+    yield _command("yakt snapshot verify", translation.tables["node"]["data"])
+    if translation.is_broker:
+        yield "6. Move the old metadata log away, and start the broker with its new file:"
+        yield from _start_broker(server, broker_file)
+    else:
+        yield "6. Start the brokers, as their own steps say. This controller stays stopped."
+    yield f"Keep {server.file} for a rollback, which needs a restore too. Never put the old metadata logs back."
+    if server.stored.voters:
+        yield f"After a rollback, the quorum is static: controller.quorum.voters={format_voters(translation.voters)}"
+
+
+def for_broker(server: KafkaServer, broker_file: Path) -> Iterator[str]:
+    """The steps for a separate broker whose controllers are combined servers."""
+    yield "This server is only a broker, so it gets no node. Stop it before the combined servers (docs/moving.md)."
+    yield "When all nodes have the metadata, move the old metadata log away, and start the broker with its new file:"
+    yield from _start_broker(server, broker_file)
+
+
+def _check(server: KafkaServer, node_file: Path) -> Iterator[str]:
+    yield "1. While Kafka still runs, repeat this check until it finds no obstacle on any machine:"
+    yield _command("yakt check-config", node_file, "--from-kafka", server.file)
+
+
+def _start_broker(server: KafkaServer, broker_file: Path) -> Iterator[str]:
+    away = server.stored.beside / f"metadata-before-yakt-{server.translation.server_id}"
+    yield _command("mv", server.log_dirs[0] / LOG_DIRECTORY, away)
+    yield _command("kafka-server-start.sh", broker_file)
+
+
+def _command(program: str, *words: object) -> str:
+    return f"     {program} {shlex.join(map(str, words))}"
