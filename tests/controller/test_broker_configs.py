@@ -268,3 +268,31 @@ def test_the_lag_of_remote_copies_must_fit_the_retention(cluster):
         do(cluster, "CONFIG SET broker/ log.retention.ms=699999999")
     do(cluster, "CONFIG SET broker/ log.retention.ms=700000000")
     do(cluster, "CONFIG SET broker/ log.retention.ms=-1")
+
+
+@pytest.mark.parametrize(
+    ("words", "advice"),
+    [
+        ("log.retention.ms \\", "in one line"),
+        ("log.retention.ms log.roll.ms\\", "in one line"),
+        ("log.roll.ms # but keep log.retention.ms", "a comment needs"),
+        ("11 log.retention.ms", "broker/11"),
+        ("log.retention.ms --dry-run", "check=true"),
+        ("log.retention.ms broker/7", "leave it out"),
+        ("log.retention.ms a.b,c.d", "instead of commas"),
+    ],
+)
+def test_a_word_that_is_no_name_of_a_config_prevents_a_deletion(cluster, words, advice):
+    assert advice in do(cluster, f"CONFIG DELETE broker/ {words}")["warning"]
+    store(cluster, "", {"log.retention.ms": "7776000000"})
+    with pytest.raises(RefusedError, match=advice):
+        do(cluster, f"CONFIG DELETE broker/ {words}")
+    assert cluster.image.configs_set(BROKER_CONFIG, "")
+
+
+def test_whatever_is_set_can_be_deleted_and_an_unknown_key_gets_a_warning(cluster):
+    store(cluster, "", {"#": "1", "log.retention.ms": "7776000000"})
+    assert "warning" not in do(cluster, "CONFIG DELETE broker/ # listeners yakt.demoted log.retention.hours")
+    warning = do(cluster, "CONFIG DELETE broker/ log.retention.ms log.rol.ms")["warning"]
+    assert re.search("90 days.*log.rol.ms is not set", warning)
+    assert not cluster.image.configs_set(BROKER_CONFIG, "")

@@ -1,5 +1,8 @@
 """Decides about the configs of topics, brokers, groups and client metrics."""
 
+import re
+from collections.abc import Mapping, Sequence
+
 from yakt.controller import broker_configs, config_warnings, demotion, eligible_leaders
 from yakt.controller.config_rules import check_together
 from yakt.controller.decision import Decision, DecisionContext
@@ -7,12 +10,14 @@ from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.lookups import config_resource, find_topic
 from yakt.image.state import State
 from yakt.metadata import config_keys, errors
-from yakt.metadata.broker_keys import DYNAMIC_KEYS
+from yakt.metadata.broker_configs import find_key
+from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
 from yakt.metadata.commands import AlterConfigs, ConfigChange, DeleteConfigs, SetConfigs
 from yakt.metadata.config_keys import CORDONED_LOG_DIRS
 from yakt.metadata.demotion import DEMOTED
 from yakt.metadata.entities import Entity
 from yakt.metadata.limits import SHORT_TEXT_MAX, is_too_long
+from yakt.metadata.printable import as_word
 from yakt.metadata.records import ConfigRecord, Record
 from yakt.metadata.rows import BROKER_CONFIG, ENTITY_KINDS, TOPIC_CONFIG
 from yakt.metadata.topic_names import check_name
@@ -23,6 +28,7 @@ _THROTTLED_REPLICAS = ("follower.replication.throttled.replicas", "leader.replic
 BROKER_CONFIGS_MAX = 1000
 """The maximum number of configs of one broker. Unknown names are accepted, so they need a bound; Kafka has fewer."""
 WARNINGS_MAX = 8
+_CONFIG_NAME = re.compile(r"[A-Za-z][\w-]*(\.[\w-]+)+", re.ASCII)
 
 
 def set_configs(state: State, command: SetConfigs, context: DecisionContext) -> Decision:
@@ -38,7 +44,46 @@ def delete_configs(state: State, command: DeleteConfigs, context: DecisionContex
     for key in command.keys:
         if known is not None and key not in known and state.config(resource_type, name, key) is None:
             raise config_keys.unknown_key(known, command.entity.kind, key)
+    if resource_type == BROKER_CONFIG:
+        warnings = _check_deleted_names(command.keys, state.configs_set(resource_type, name))
+        if warnings:
+            risks = f"{decision.pairs['warning']}; " if "warning" in decision.pairs else ""
+            decision.pairs["warning"] = risks + _joined(warnings)
     return decision
+
+
+def _check_deleted_names(keys: Sequence[str], before: Mapping[str, str]) -> list[str]:
+    """The warnings for the keys that a broker does not have, and that Kafka does not know. Raises RefusedError.
+
+    A plug-in's config may have any name, so whatever is set can be deleted. But another word that does not even look
+    like a name, such as `#`, `--dry-run` or the 11 of `broker/ 11`, shows that the whole line was meant differently.
+    """
+    deletes_something = any(key in before for key in keys)
+    warnings = []
+    for key in dict.fromkeys(keys):
+        if key in before or key in STATIC_KEYS or key == DEMOTED or find_key(key)[0] is not None:
+            continue
+        shown = as_word(key[:200])
+        if _CONFIG_NAME.fullmatch(key):
+            warnings.append(f"{shown} is not set, and is not a known config of brokers")
+            continue
+        problem = f"{shown} is not the name of a config, so nothing was deleted: {_advice_for_word(key)}"
+        if deletes_something:
+            raise errors.invalid_config(key[:200], problem)
+        warnings.append(problem)
+    return warnings
+
+
+def _advice_for_word(word: str) -> str:
+    if word.startswith("#"):
+        return "a comment needs a line of its own"
+    if word.endswith("\\"):
+        return "write the whole command in one line"
+    if word.isdecimal():
+        return f"for one broker, write broker/{word[:10]} without a space"
+    if "," in word:
+        return "separate the names with spaces instead of commas"
+    return "leave it out; an option is written as in check=true"
 
 
 def alter(state: State, command: AlterConfigs, context: DecisionContext) -> Decision:
