@@ -3,6 +3,7 @@
 import argparse
 import base64
 import os
+import re
 import shlex
 import uuid
 from collections.abc import Sequence
@@ -13,6 +14,7 @@ from yakt.config.arguments import directory_path
 from yakt.config.file import read_text
 from yakt.config.further_node import further_node
 from yakt.errors import ConfigError
+from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
 from yakt.net.address import Address
 
 SIZES = (1, 3, 5)
@@ -76,15 +78,20 @@ def run(arguments: argparse.Namespace) -> int:
     files = [directory / f"node{node}.toml" for node in range(1, nodes + 1)]
     if existing := [file for file in files if file.exists()]:
         raise ConfigError([f"{existing[0]}: already exists; choose another directory"])
+    missing = [] if hosts else missing_packages(HTTP_PACKAGES)  # other machines have their own installations
     try:
         directory.mkdir(parents=True, exist_ok=True)
         for node, file in enumerate(files, 1):
             heading = f"Node {node} of {nodes} on {hosts[node - 1] if hosts else 'this machine'}."
             named = Path(file.name) if hosts else file
             text = format_example(node, nodes, heading, cluster_id, data, named, hosts)
+            if missing:
+                text = re.sub(r"(?m)^(\[http\].*\n)(listen = )", r"# \1# \2", text)
             file.write_text(text, encoding="utf-8")
     except OSError as exc:
         raise ConfigError([f"{exc.filename}: cannot be written: {exc.strerror}"]) from None
+    if missing:
+        print(f"The table [http] is commented out, because it needs more packages: {command_to_install(*missing)}")
     print(
         "Copy each file to its machine, and start the node there:" if hosts else "Start each node in its own terminal:"
     )

@@ -1,15 +1,12 @@
 """The packages that the HTTP listener needs. Without the extra `http`, an installed YAKt lacks them."""
 
-import importlib.util
-import sys
-
-HTTP_PACKAGES = ("hypercorn", "prometheus_client", "starlette")
+from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
 
 
 def install_command() -> str | None:
     """The command that installs the missing packages; None if all are installed."""
-    missing = [name for name in HTTP_PACKAGES if importlib.util.find_spec(name) is None]
-    return f"{sys.executable} -m pip install {' '.join(missing)}" if missing else None
+    missing = missing_packages(HTTP_PACKAGES)
+    return command_to_install(*missing) if missing else None
 
 
 def missing_packages_problem() -> str | None:

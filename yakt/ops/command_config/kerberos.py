@@ -16,6 +16,7 @@ from typing import Any
 
 import trio
 
+from yakt.extras import command_to_install
 from yakt.kafka.client import Exchange, KafkaError, KafkaRefusalError
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
@@ -78,8 +79,8 @@ class KerberosLogin:
             self._gssapi = importlib.import_module("gssapi")
         except ImportError:
             raise ValueError(
-                "Kerberos (GSSAPI, the default of sasl.mechanism) needs another package: pip install gssapi, or in a "
-                "checkout .venv/bin/pip install gssapi. On Debian, building it needs gcc, python3-dev and libkrb5-dev"
+                "Kerberos (GSSAPI, the default of sasl.mechanism) needs another package: "
+                f"{command_to_install('gssapi')}. On Debian, building it needs gcc, python3-dev and libkrb5-dev"
             ) from None
         self._error: type[Exception] = self._gssapi.exceptions.GSSError
         self._principal = principal

@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from yakt.extras import command_to_install
 from yakt.logger import logger
 from yakt.metadata.printable import printable
 from yakt.net.pem_files import SIZE_MAX, VERIFY_FLAGS, load_authorities, load_certificate
@@ -212,7 +213,7 @@ def _pkcs12_to_pem(data: bytes, store: str, properties: Mapping[str, str], passp
         from cryptography.hazmat.primitives.serialization import pkcs12
     except ImportError:
         raise ValueError(
-            f"{store}.location is a PKCS12 store, which needs another package: pip install cryptography"
+            f"{store}.location is a PKCS12 store, which needs another package: {command_to_install('cryptography')}"
         ) from None
     try:
         password = properties.get(f"{store}.password", "").encode() or None
