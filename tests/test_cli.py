@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -13,6 +14,7 @@ import pytest
 from yakt import __version__, cli
 from yakt.cli import main
 from yakt.errors import ConfigError, StorageError, YaktError
+from yakt.line.declarations import COMMANDS
 
 pytestmark = pytest.mark.processes
 
@@ -22,9 +24,13 @@ ROOT = Path(__file__).parent.parent
 def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["--help"]) == 0
     said = capsys.readouterr().out
-    assert all(f"  {name} " in said and command.summary in said for name, command in cli.SUBCOMMANDS.items())
+    assert all(
+        f"  {name} " in said and command.summary in " ".join(said.split()) for name, command in cli.SUBCOMMANDS.items()
+    )
+    assert max(map(len, said.splitlines())) <= 80
+    assert {spec.words[0].lower() for spec in COMMANDS if len(spec.words) > 1} <= set(re.findall("[a-z]+", said))
     first_group = said.partition("Query a running cluster:\n")[2].partition("\n\n")[0]
-    assert [line.split()[0] for line in first_group.splitlines()][:3] == ["health", "explain", "whatif"]
+    assert re.findall(r"(?m)^  (\S+)", first_group)[:3] == ["health", "explain", "whatif"]
 
 
 def test_no_words_is_usage(capsys: pytest.CaptureFixture[str]) -> None:
@@ -32,8 +38,9 @@ def test_no_words_is_usage(capsys: pytest.CaptureFixture[str]) -> None:
     assert capsys.readouterr().out.startswith("usage: yakt")
 
 
-def test_version(capsys: pytest.CaptureFixture[str]) -> None:
-    assert cli.main(["--version"]) == 0
+@pytest.mark.parametrize("word", ["--version", "version"])
+def test_version(word: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main([word]) == 0
     assert capsys.readouterr().out == f"yakt {__version__}\n"
 
 

@@ -3,6 +3,7 @@
 import os
 import re
 import shlex
+import subprocess
 import sys
 
 import pexpect
@@ -41,10 +42,12 @@ def node(tmp_path_factory):
             *(f"BROKER REGISTER {one} host=localhost port=1 session=3600000 alive=true" for one in (11, 12)),
             "TOPIC CREATE orders assignment=[[11,12]] by=ann",
             f"TOPIC CREATE {LONG_NAME} assignment=[[12]]",
+            *(f"ACL ADD topic/{name} principal=User:ann operation=READ" for name in "fbdcea"),
+            "CONFIG SET topic/orders retention.ms=604800000 retention.bytes=1500000000 segment.ms=3600000",
             "QUOTA SET user= producer_byte_rate=1",
             r'BROKER FENCE 12 by="[red]:smile:" reason="\u001b[2J\r\\"',
         )
-        assert [line["_"] for line in said] == ["ok"] * 6
+        assert [line["_"] for line in said] == ["ok"] * 13
         yield nodes[0]
 
 
@@ -71,7 +74,7 @@ def test_every_read_fits_the_terminal_and_shows_no_protocol_rows(width, typed):
         _, lines, error = typed(f"{name.lower()} {ARGUMENTS.get(name, '')}", width)
         assert lines or name == "PRODUCER SHOW", error
         for line in lines[:-1] if name.startswith("WHATIF") else lines:
-            assert len(line) <= width or line.startswith("hint "), (name, line)  # a command to paste is not broken
+            assert len(line) <= width or "yakt " in line, (name, line)  # a command to paste is not broken
             assert line.isprintable()
             assert not re.search(r"^- \w+ \w+=|\btime[= ]+[0-9]{13}", line), name
 
@@ -97,7 +100,7 @@ def test_history_has_a_sentence_for_each_change_and_the_text_of_users_stays_text
 def test_the_advice_of_health_lists_the_offline_partitions(typed, node):
     server = f"--server {node.config.line.listen}"
     status, [advice, *_, end], _ = typed(f"health {server}")
-    assert (status, advice) == (0, f"1 partition is offline: yakt partition list leaderless=true {server}")
+    assert (status, advice) == (0, f"1 partition is offline: yakt partition list --leaderless {server}")
     assert [end] == typed("health --raw")[1]
     assert typed(advice.partition(": yakt ")[2])[1][1].startswith(LONG_NAME)
 
@@ -140,9 +143,12 @@ def test_the_shell_shows_the_same(node, tmp_path):
     terminal = Terminal(tmp_path, "--server", str(node.config.line.listen))
     try:
         for line, text in (
-            ("health", "1 partition is offline: partition list leaderless=true"),
+            ("health", "1 partition is offline: partition list --leaderless"),
             ("history topic/orders --limit 1", "topic orders was created (by ann)"),
             ("topic delete orders --dry-run", "nothing was written"),
+            ("acl delete topic/a --dry-run", "User:ann"),
+            ("help broker demote", "e.g. broker demote"),
+            ("scram set ann password='abc'", "nothing was sent"),
         ):
             terminal.type_at_prompt(f"{line}\r")
             terminal.see(text)
@@ -166,3 +172,42 @@ def test_log_shows_the_offset_of_a_control_record(typed):
 
 def test_diff_names_the_kind_of_each_table(typed):
     assert {"broker:", "topic:", "partition:", "quota:"} <= set(typed("diff 0 now", 200)[1])
+
+
+def test_acls_are_sorted_and_a_dry_run_shows_what_it_would_delete(typed):
+    table = typed("acl list")[1][:7]
+    assert [line.split()[1] for line in table[1:]] == [f"topic/{name}" for name in "abcdef"]
+    assert typed("acl delete --principal User:ann --permission allow --dry-run")[1][:7] == table
+    assert typed("acl delete topic/a --dry-run --raw")[1][0].startswith("- record ")
+
+
+def test_configs_are_shown_with_their_units(typed):
+    values = [line.split(maxsplit=2)[2] for line in typed("config describe topic/orders")[1][1:-1]]
+    assert sorted(values) == ["1500000000 (about 1.4 GiB)", "3600000 (1 hour)", "604800000 (7 days)"]
+
+
+def test_advice_can_be_pasted_without_yakt_on_the_path_and_without_the_variable(node, tmp_path):
+    link = tmp_path / "it's $HOME"
+    link.symlink_to(node.config.node.data)
+    plain = {"PATH": os.defpath, "TERM": "xterm"}
+    script = tmp_path / "my bin" / "yakt"
+    script.parent.mkdir()
+    start = shlex.join([sys.executable, "-c", "import sys, yakt.cli; del sys.argv[0]; sys.exit(yakt.cli.main())"])
+    script.write_text(f'#!/bin/sh\nexec {start} "$0" "$@"\n')
+    script.chmod(0o700)
+    for source in ([], ["open", str(link)]):
+        environment = {**plain, "YAKT_SERVER": str(node.config.line.listen)}
+        with pexpect.spawn(str(script), [*source, "explain", "orders:0"], env=environment, timeout=HANGS_S) as child:
+            [advice] = re.findall(r"Type: (.* history .*)\r", child.read().decode())
+        assert ("--server" in advice) != (" open " in advice)
+        pasted = subprocess.run(["sh", "-c", advice], env=plain, capture_output=True, text=True, timeout=HANGS_S)
+        assert pasted.stdout.startswith("- partition "), pasted.stderr
+
+
+def test_help_hints_and_warnings_have_flags_only_at_a_terminal(typed, node):
+    server = f"--server {node.config.line.listen}"
+    assert f"try: yakt topic list {server}" in typed("topic show ordrs")[2]
+    assert f"`yakt partition list --broker 11 {server}`" in typed("broker unregister 11 --dry-run")[2]
+    assert " PARTITION LIST broker=11 " in typed("broker unregister 11 --dry-run --raw")[2]
+    assert f"  e.g. yakt partition add orders --count 12 {server}" in typed("help partition add")[1]
+    assert typed("help partition add --raw")[1][0] == "PARTITION ADD topic count="

@@ -73,7 +73,7 @@ def test_what_the_command_knows_without_the_grammar_agrees_with_the_declarations
     assert all(find_meant_option(flag) == flag for flag in (*CONNECTION_OPTIONS, *FORMAT_OPTIONS))
     for spec in COMMANDS:
         for prefix in ("", *(f"{key}=" for key in (*keys_of(spec), *(spec.free.known if spec.free else ())))):
-            for value in ("7d", "1GiB", "-2h", "now", "1,2", "1"):
+            for value in ("7d", "1GiB", "-2h", "now", "1,2", "1", "deny"):
                 words = [*spec.words, prefix + value]
                 assert needs_translation(words) or translate_words(words) == words
         for example in spec.examples:

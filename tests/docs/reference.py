@@ -186,12 +186,14 @@ def _meaning(action: argparse.Action) -> str:
 
 
 def cli() -> str:
+    """The guide at the top of the page is written by hand, and stays as it is."""
+    page = (Path(__file__).parents[2] / "docs" / "cli.md").read_text(encoding="utf-8")
+    guide = page[: page.index("\n## Reference\n")]
     options = [(f"`{flag} {option.form}`", option.text) for flag, option in CONNECTION_OPTIONS.items()]
     options += [(f"`{flag}`", text) for flag, text in FORMAT_OPTIONS.items()]
-    return _page(
-        "The command line",
-        "In a checkout, `yakt` is `tools/yakt`. The program `yakt-shell` is the same as `yakt shell`.\n"
-        "`yakt COMMAND --help` explains a command, and `yakt --version` prints the release.",
+    parts = (
+        f"{guide}\n## Reference",
+        MADE,
         _table(
             ("command", "what it does"), [(f"[{name}](#yakt-{name})", one.summary) for name, one in SUBCOMMANDS.items()]
         ),
@@ -199,12 +201,11 @@ def cli() -> str:
         _table(("status", "meaning"), exit_status.MEANINGS.items()),
         "## Variables of the environment",
         _table(("variable", "meaning"), [(f"`{name}`", text) for name, text in VARIABLES.items()]),
-        "## A line for the cluster",
-        "Any other words are sent to a node as a line of the line protocol: `yakt topic create orders partitions=6`.\n"
-        "`yakt help` lists these commands, and [lines.md](lines.md) introduces them.",
+        "## Options of the commands for a cluster",
         _table(("option", "meaning"), options),
         *(part for name, one in SUBCOMMANDS.items() for part in _sections(load_subcommand(name, one)[1])),
     )
+    return "\n\n".join(filter(None, parts)) + "\n"
 
 
 # --- kafka-apis.md ----------------------------------------------------------------------------------------------------

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 from yakt import __version__
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, USAGE
-from yakt.client.output import OUTPUT_ERRORS, complain, drop_output, escape_unknown_characters
+from yakt.client.output import OUTPUT_ERRORS, complain, drop_output, escape_unknown_characters, wrap_line
 from yakt.errors import ConfigError, YaktError
 
 if TYPE_CHECKING:
@@ -93,11 +93,14 @@ SUBCOMMANDS: Mapping[str, Subcommand] = {name: one for group in _GROUPS.values()
 _QUESTIONS = {
     "health": "check whether a write would commit, and what needs attention",
     "explain": "diagnose a partition (orders:0), a broker (broker/1) or a failing write",
-    "whatif": "predict the effect of an outage: whatif down rack=a, whatif each broker",
-    "history": "show who changed something, when and why: history topic/orders say=true",
+    "whatif": "predict the effect of an outage: whatif down --rack a",
+    "history": "show who changed something, when and why: history topic/orders",
     "help": "list all commands that a server accepts; help topic create explains one",
 }
 """The line protocol commands that `yakt --help` lists."""
+_NOUNS = "topic, partition, broker, config, acl, quota, scram, token, feature, quorum, controller, producer, pid"
+"""A test compares these with the declarations, which are slow to import."""
+_HELP_WIDTH = 80
 
 
 _WITH_VERBS = ("reassign", "snapshot")
@@ -119,7 +122,7 @@ def _run(words: Sequence[str]) -> int:
         return DONE if words else USAGE
     if words == ["help"]:
         print(_overview(), end="\n")
-    if words[0] in ("-V", "--version"):
+    if words[0] in ("-V", "--version", "version"):
         print(f"yakt {__version__}")
         return DONE
     if words[0] == "help" and len(words) > 1 and words[1] in SUBCOMMANDS and not is_for_server(words[1:]):
@@ -192,10 +195,10 @@ def _run_subcommand(name: str, subcommand: Subcommand, words: Sequence[str]) -> 
 
 def load_subcommand(name: str, subcommand: Subcommand) -> tuple[SubcommandModule, "argparse.ArgumentParser"]:
     """The module of a subcommand, and the parser of its arguments."""
-    import argparse  # imported here, because line protocol commands do not need it
+    from yakt.client.argument_parser import CheckingParser  # line protocol commands do not need argparse
 
     module = cast(SubcommandModule, importlib.import_module(subcommand.module))
-    parser = argparse.ArgumentParser(prog=f"yakt {name}", description=_sentence(subcommand.summary))
+    parser = CheckingParser(prog=f"yakt {name}", description=_sentence(subcommand.summary))
     module.add_arguments(parser)
     return module, parser
 
@@ -268,25 +271,26 @@ def _overview() -> str:
     lines = []
     for title, group in groups.items():
         lines += [f"{title}:", *(f"  {name:{width}}  {summary}" for name, summary in group.items()), ""]
-    return "\n".join(
-        [
-            "usage: yakt COMMAND …",
-            "",
-            "YAKt is a KRaft metadata quorum.",
-            "",
-            *lines,
-            "Any other command is sent to a server as a line of the line protocol, for instance",
-            "  yakt topic create orders --partitions 6 --config retention.ms=7d --dry-run",
-            "  yakt status --json",
-            "--server HOST:PORT[,…] or $YAKT_SERVER names the servers; by default, they are 127.0.0.1:7201 to 7203.",
-            "--bootstrap-server HOST:PORT asks Kafka's brokers instead, for whatif, explain, summary and some lists.",
-            "--user USER or $YAKT_USER logs in; the password is $YAKT_PASSWORD, or is prompted for.",
-            "A terminal gets tables. --raw or YAKT_RAW=1 prints the lines of the protocol, as a pipe gets them.",
-            "",
-            "yakt COMMAND --help explains a command; yakt --version prints the release.",
-            "",
-        ]
-    )
+    lines = [
+        "usage: yakt COMMAND …",
+        "",
+        "YAKt is a KRaft metadata quorum.",
+        "",
+        *lines,
+        f"Read and change the metadata with the commands for {_NOUNS}.",
+        "For instance:",
+        "  yakt topic create orders --partitions 6 --config retention.ms=7d --dry-run",
+        "  yakt broker demote 11 --dry-run",
+        "  yakt acl --help",
+        "",
+        "--server HOST:PORT[,…] or $YAKT_SERVER names the servers; by default, they are 127.0.0.1:7201 to 7203.",
+        "--bootstrap-server HOST:PORT asks Kafka's brokers instead, for whatif, explain, summary and some lists.",
+        "--user USER or $YAKT_USER logs in; the password is $YAKT_PASSWORD, or is prompted for.",
+        "--json prints JSON. --raw or YAKT_RAW=1 prints the lines of the protocol, as a pipe gets them.",
+        "",
+        "yakt COMMAND --help explains a command; yakt --version prints the release.",
+    ]
+    return "".join(f"{wrap_line(line, _HELP_WIDTH)}\n" for line in lines)
 
 
 def _sentence(summary: str) -> str:

@@ -3,32 +3,41 @@
 import shutil
 import sys
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, USAGE
-from yakt.client.flags import CONFIG, flags_of, is_switch, takes_configs
+from yakt.client.flags import CONFIG, flags_of, takes_configs
+from yakt.client.invocation import find_dialect
 from yakt.client.output import Output, complain, wrap_line
+from yakt.client.printing import is_for_person
+from yakt.client.terminal_help import TerminalHelp, flag_usage
 from yakt.client.translation import find_spec, with_declared_name
-from yakt.client.typed_values import is_duration
-from yakt.line.arguments import BrokerIds, OffsetOrTime, ReplicaAssignment
 from yakt.line.grammar import usage_fault
 from yakt.line.help import help_lines
-from yakt.line.registry import CommandSpec, Option
+from yakt.line.registry import CommandSpec
 
 _WIDTH = 80
-_FORMS: dict[type, str] = {BrokerIds: "11,12", ReplicaAssignment: "11:12,12:13", OffsetOrTime: "offset|time|-2h"}
 
 
-def print_help(words: Sequence[str]) -> int:
-    """Explain a command of this release, and return the exit status. No server is asked."""
-    words = with_declared_name(words)
+def print_help(words: Sequence[str], options: Mapping[str, str], source: Sequence[str] = ()) -> int:
+    """Explain a command of this release, and return the exit status. No server is asked.
+
+    At a terminal, the examples repeat the program's `options`, or the `source` of `yakt open`.
+    """
+    words = with_declared_name([word for word in words if not word.startswith("-") and word.lower() != "help"])
     lines = help_lines(words)
     if not lines:
         complain(usage_fault(" ".join(words)) or "")
         return USAGE
-    if (spec := find_spec(words)) is not None:
+    spec = find_spec(words)
+    if is_for_person() and FORMAT_OPTIONS.keys().isdisjoint(options):
+        terminal_help = TerminalHelp(find_dialect(options, source))
+        lines = [rewritten for line in lines for rewritten in terminal_help.rewrite(line)]
+    elif spec is not None:
         lines += _flag_lines(spec)
+    if spec is not None:
+        lines += _notes(spec)
     if sys.stdout is not None and sys.stdout.isatty():
         lines = [wrap_line(line, shutil.get_terminal_size().columns) for line in lines]
     Output().write("".join(f"{line}\n" for line in lines))
@@ -36,11 +45,14 @@ def print_help(words: Sequence[str]) -> int:
 
 
 def _flag_lines(spec: CommandSpec) -> Iterator[str]:
-    flags = [_usage(flag, option) for flag, option in flags_of(spec).items()]
+    flags = [flag_usage(flag, option) for flag, option in flags_of(spec).items()]
     if takes_configs(spec):
         flags.append(f"{CONFIG} KEY=VALUE")
     if flags:
         yield from ("", "The options can also be written as flags:", *_fill(flags))
+
+
+def _notes(spec: CommandSpec) -> Iterator[str]:
     if takes_configs(spec):
         yield "Kafka's .ms and .bytes configs accept units, such as 7d and 10GiB."
     if spec.option("user") is not None:
@@ -49,12 +61,6 @@ def _flag_lines(spec: CommandSpec) -> Iterator[str]:
         yield "Without limit= and after=, yakt prints all pages, or says that rows are missing."
     yield from ("", "Flags of every command:")
     yield from _fill([*(f"{flag} {option.form}" for flag, option in CONNECTION_OPTIONS.items()), *FORMAT_OPTIONS])
-
-
-def _usage(flag: str, option: Option) -> str:
-    if is_switch(option):
-        return flag
-    return f"{flag} {'30s' if is_duration(option) else _FORMS.get(type(option.type), option.type.form)}"
 
 
 def _fill(flags: Sequence[str]) -> Iterator[str]:

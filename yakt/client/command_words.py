@@ -9,14 +9,16 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
+from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS, repetition_warning
+from yakt.client.output import complain
 from yakt.line.requests import DRY_RUN_NAMES, line_of_arguments, looks_like_flag
 
 PASSWORD = "password="
 """Without a value, the password is asked for."""
-_MAY_HAVE_UNIT = ("timeout", "wait", "session", "at", "since")
+_UPPER_CASE_CHOICES = ("permission", "pattern", "operation", "mechanism")
+_MAY_HAVE_UNIT = ("timeout", "wait", "session", "at", "since", "producer_byte_rate", "consumer_byte_rate")
 _MAY_BE_PLAIN_LIST = ("brokers", "replicas", "isr", "assignment")
-"""The options whose values `typed_values` converts. A test compares both lists with the declarations."""
+"""The options whose values `typed_values` converts. A test compares these lists with the declarations."""
 
 
 class TypedCommand(NamedTuple):
@@ -33,32 +35,60 @@ def read_command(words: Sequence[str], more: Mapping[str, str] | None = None) ->
 
     `more` has additional flags of the program, each with a description of the value that it needs.
     """
-    items, options = split_options(words, more)
+    items, given = _split(words, more)
+    options = dict(given)
     if needs_translation(items):
         from yakt.client.translation import translate_words
 
-        items = translate_words(items)
+        items = translate_words(items, warn=_warn)
     if not items:
         raise ValueError("a command is missing; yakt help lists them")
+    _check_user_of_quota(items, logins=sum(flag == "--user" for flag, _ in given))
+    for flag in dict.fromkeys(flag for flag, value in given if value != options[flag]):
+        _warn(repetition_warning(flag))
     items = [f"{PASSWORD}{json.dumps(_read_password())}" if item == PASSWORD else item for item in items]
     valued = {flag: value for flag, value in options.items() if flag not in FORMAT_OPTIONS}
     return TypedCommand(line_of_arguments(items), valued, "--json" in options, "--raw" in options)
 
 
+def _warn(text: str) -> None:
+    complain(f"yakt: warning: {text}")
+
+
+def _check_user_of_quota(items: Sequence[str], logins: int) -> None:
+    """In kafka-configs, `--user` selects the user of a quota. Raises ValueError if it was clearly meant so here."""
+    if not logins or " ".join(items[:2]).lower() not in ("quota set", "quota delete"):
+        return
+    keys = {item.partition("=")[0] for item in items}
+    if "user" in keys:
+        return
+    advice = "--user is your own login; to select a user, write user=NAME"
+    if logins > 1:
+        raise ValueError(f"--user is given more than once, so nothing was sent. {advice}")
+    if "client-id" in keys:
+        _warn(f"this selects the client id for all users. {advice}")
+
+
 def split_options(words: Sequence[str], more: Mapping[str, str] | None = None) -> tuple[list[str], dict[str, str]]:
     """Separate the words of the command from the options of the program. Raises ValueError."""
+    items, given = _split(words, more)
+    return items, dict(given)
+
+
+def _split(words: Sequence[str], more: Mapping[str, str] | None) -> tuple[list[str], list[tuple[str, str]]]:
     needs = {flag: option.needs for flag, option in CONNECTION_OPTIONS.items()} | dict(more or {})
     items: list[str] = []
-    options: dict[str, str] = {}
+    options: list[tuple[str, str]] = []
     rest = iter(words)
     for word in rest:
         flag, equals, value = word.partition("=")
         if flag in FORMAT_OPTIONS:
             if equals:
                 raise ValueError(f"{flag} takes no value")
-            options[flag] = ""
+            options.append((flag, ""))
         elif flag in needs:
-            options[flag] = value = value if equals else next(rest, "")
+            value = value if equals else next(rest, "")
+            options.append((flag, value))
             if not value or (not equals and value.startswith(("--", "check="))):
                 raise ValueError(f"{flag} needs {needs[flag]}")
         elif word == "--":
@@ -73,8 +103,8 @@ def split_options(words: Sequence[str], more: Mapping[str, str] | None = None) -
 
 
 def needs_translation(items: Sequence[str]) -> bool:
-    """Whether the words may have a flag, a unit, a relative time or a plain list. This errs only towards True."""
-    if len(items) > 1 and items[1].lower() == "describe":
+    """Whether the words may have anything that `translation` converts or warns of. This errs only towards True."""
+    if len(items) > 1 and (items[1].lower() in ("describe", "alter") or items[0].lower() == "cluster"):
         return True
     is_config = bool(items) and items[0].lower() == "config"
     for place, item in enumerate(items):
@@ -83,6 +113,10 @@ def needs_translation(items: Sequence[str]) -> bool:
             return True
         if is_config and place > 2 and (key.lower().replace(".", "-") in DRY_RUN_NAMES or not (equals or "." in key)):
             return True  # perhaps a mistyped dry run
+        if item.endswith(("'", "\u2019")) or (key in _MAY_HAVE_UNIT and len(value) <= 3):
+            return True  # perhaps single quotes, or seconds without their unit
+        if key in _UPPER_CASE_CHOICES and not value.isupper():
+            return True
         may_have_unit = key in _MAY_HAVE_UNIT or key.endswith((".ms", ".bytes")) or items[0].lower() == "diff"
         if may_have_unit and re.match(r'"?(now|-?[0-9][0-9.,]* ?[A-Za-z])', value if equals else item):
             return True

@@ -45,6 +45,11 @@ FORMAT_OPTIONS: Mapping[str, str] = {
 """The options of `yakt` and the shell that choose the format of replies. They have no value."""
 
 
+def repetition_warning(flag: str) -> str:
+    """The warning for an option that is given with different values."""
+    return f"{flag} is given more than once, and only its last value is used"
+
+
 def add_connection_options(
     parser: "argparse.ArgumentParser", server_group: "argparse._ActionsContainer | None" = None
 ) -> None:

@@ -5,7 +5,7 @@ A flag that the command does not declare is never passed on in any form, because
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.line.arguments import Boolean, OffsetOrTime, shown
@@ -18,6 +18,7 @@ from yakt.line.words import KEYED
 ALIASES: Mapping[str, Sequence[str]] = {
     "check": ("--dry-run", "--validate-only"),
     "replication": ("--replication-factor",),
+    "leaderless": ("--offline",),
 }
 """The names that Kafka's tools and others have for some options."""
 CONFIG = "--config"
@@ -43,6 +44,12 @@ def flags_of(spec: CommandSpec) -> dict[str, Option]:
     return flags
 
 
+def flag_of(spec: CommandSpec, key: str) -> str | None:
+    """The flag that help and advice use for an option, or None if it has no flag."""
+    flag = "--dry-run" if key == "check" else f"--{key.replace('_', '-')}"
+    return flag if flag in flags_of(spec) else None
+
+
 def takes_configs(spec: CommandSpec) -> bool:
     """Whether the command has the flag `--config KEY=VALUE`."""
     return spec.free is not None and bool(spec.free.known)
@@ -53,7 +60,9 @@ def is_switch(option: Option) -> bool:
     return isinstance(option.type, Boolean)
 
 
-def translate_flags(spec: CommandSpec, words: Sequence[str], *, in_shell: bool = False) -> list[str]:
+def translate_flags(
+    spec: CommandSpec, words: Sequence[str], *, in_shell: bool = False, warn: Callable[[str], None] = lambda _text: None
+) -> list[str]:
     """Replace each flag among the words after a command's name by its `key=value`. Raises ValueError.
 
     The words after `--` are not flags. `in_shell`: as in the protocol, a required argument may start with a dash, which
@@ -75,6 +84,9 @@ def translate_flags(spec: CommandSpec, words: Sequence[str], *, in_shell: bool =
         elif option is not None:
             if not equals:
                 value = "true" if is_switch(option) else _take_value(spec, name, option.type.form, rest)
+            if value in ("", '""'):
+                _refuse_empty_target(spec, name, option)
+                warn(f"{name} is empty")
             items.append(f"{option.key}={value}")
         elif name == CONFIG and takes_configs(spec):
             items.append(_config_item(spec, value if equals else next(rest, "")))
@@ -83,6 +95,15 @@ def translate_flags(spec: CommandSpec, words: Sequence[str], *, in_shell: bool =
         else:
             raise ValueError(_explain_unknown(spec, name, in_shell=in_shell))
     return items
+
+
+def _refuse_empty_target(spec: CommandSpec, flag: str, option: Option) -> None:
+    """Raise ValueError if an unset variable would turn the quota of one client into that of all clients."""
+    if spec.kind == "write" and option.key in ("client-id", "ip"):
+        raise ValueError(
+            f"{flag} is empty, which would select the default quota of all clients, so nothing was sent; "
+            f"if you mean the default, write {option.key}= without dashes"
+        )
 
 
 def _count_arguments(items: Sequence[str]) -> int:

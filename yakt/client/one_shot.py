@@ -43,7 +43,6 @@ class _Command(NamedTuple):
     servers: tuple[Address, ...]
     tls: "ssl.SSLContext | None"
     login: Login | None
-    program: Sequence[str] | None
 
 
 def run(words: Sequence[str], program: Sequence[str] | None = None) -> int:
@@ -52,13 +51,14 @@ def run(words: Sequence[str], program: Sequence[str] | None = None) -> int:
 
     Advice to run another command starts with the words of `program`. By default it repeats the connection options.
     """
+    source = () if program is None else program[1:]
     try:
         if words[0].lower() == "help" or not {"-h", "--help"}.isdisjoint(words):
             from yakt.client.command_help import print_help
 
-            items, _ = split_options(words)
-            return print_help([item for item in items if not item.startswith("-") and item.lower() != "help"])
-        command = _read(words, program)
+            items, options = split_options(words)
+            return print_help(items, options, source)
+        command = _read(words)
     except ValueError as exc:
         complain(f"yakt: {printable(str(exc))}")
         return USAGE
@@ -67,10 +67,10 @@ def run(words: Sequence[str], program: Sequence[str] | None = None) -> int:
 
         if (refused := refuse_mistaken_option(command.typed.line)) is not None:
             return print_replies(command.typed, lambda _line: refused[1])
-    return _ask(command, Printer(command.typed))
+    return _ask(command, Printer(command.typed, source))
 
 
-def _read(words: Sequence[str], program: Sequence[str] | None) -> _Command:
+def _read(words: Sequence[str]) -> _Command:
     """Parse the arguments. Raises ValueError."""
     typed = read_command(words)
     options = typed.options
@@ -82,7 +82,7 @@ def _read(words: Sequence[str], program: Sequence[str] | None) -> _Command:
         if "--user" in options and typed.line.lower().startswith(("quota ", "scram list")):
             raise ValueError(f"{exc}. --user is your own login; to select a user, write user=NAME") from None
         raise
-    return _Command(typed, servers, tls, login, program)
+    return _Command(typed, servers, tls, login)
 
 
 def _may_have_mistaken_option(line: str) -> bool:
@@ -196,12 +196,15 @@ def _relay(connection: BlockingConnection, command: _Command, printer: Printer) 
             greeting = []
         if command.typed.line.lower() in ZOOKEEPER_WORDS:
             return _ask_word(connection, command, greeting)
+        if printer.renderer is not None and printer.renderer.lookup is not None:
+            for row in _look_up(connection, command, printer.renderer.lookup):
+                printer.renderer.remember(row)
         while (end := printer.end_page(_relay_page(connection, command, printer, greeting))) is None:
             greeting = []
     except OSError:
         return None
     if printer.renderer is not None and printer.renderer.follow_up is not None and end_word(end) == "ok":
-        printer.renderer.show_follow_up(_ask_briefly(connection, printer.renderer.follow_up), _usage(command))
+        printer.renderer.show_follow_up(_ask_briefly(connection, printer.renderer.follow_up))
     return end
 
 
@@ -272,14 +275,13 @@ def _ask_briefly(connection: BlockingConnection, line: str) -> bytes | None:
         return None
 
 
-def _usage(command: _Command) -> str:
-    """How to type another command, at `{}`, so that it reaches the same cluster."""
-    import shlex
-
-    if command.program is not None:
-        return printable(f"{shlex.join(command.program)} {{}}")
-    options = [word for pair in command.typed.options.items() for word in pair]
-    return printable(f"yakt {{}} {shlex.join(options)}".rstrip())
+def _look_up(connection: BlockingConnection, command: _Command, line: str) -> list[bytes]:
+    """Return the rows of the reply to a request. Raises OSError."""
+    connection.send(line, "")
+    lines: list[bytes] = []
+    while not lines or not end_word(lines[-1]):
+        lines += _receive(connection, command)
+    return lines[:-1]
 
 
 def _receive(connection: BlockingConnection, command: _Command) -> list[bytes]:

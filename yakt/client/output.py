@@ -14,6 +14,8 @@ from yakt.metadata.printable import printable
 
 OUTPUT_ERRORS = (errno.EPIPE, errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 """The errors of a write to a closed pipe, or to a full or broken disk."""
+_COMMAND = r"""`(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^`])*+`"""
+"""A command within a sentence. A backtick in one of its quoted values does not end it."""
 
 
 class Output:
@@ -75,15 +77,21 @@ def wrap_line(text: str, width: int) -> str:
     """Break a line of help or of an explanation between words. Its continuation is indented, to the second column if
     the line has two. A command that is offered for pasting stays in one line.
     """
-    if len(text) <= width or text.lstrip().startswith(("Type: ", "e.g. ")):
+    if len(text) <= width or text.lstrip().startswith(("Type: ", "e.g. ", "With Kafka's tools: ")):
         return text
     import textwrap
 
-    columns = re.match(r" *\S.{0,30}?  +", text)
+    columns = re.match(r" *\S.{0,30}?  +| {8,}", text)
     indent = columns.end() if columns else len(text) - len(text.lstrip()) + 2
-    return textwrap.fill(
-        text, width, subsequent_indent=" " * min(indent, width // 2), break_long_words=False, break_on_hyphens=False
+    unbreakable = re.sub(_COMMAND, lambda command: command[0].replace(" ", "\0"), text)
+    wrapped = textwrap.fill(
+        unbreakable,
+        width,
+        subsequent_indent=" " * min(indent, width // 2),
+        break_long_words=False,
+        break_on_hyphens=False,
     )
+    return wrapped.replace("\0", " ")
 
 
 def escape_unknown_characters() -> None:

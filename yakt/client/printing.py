@@ -26,16 +26,22 @@ def wants_raw_lines() -> bool:
     return os.environ.get("YAKT_RAW", "").lower() not in ("", "0", "false")
 
 
+def is_for_person() -> bool:
+    """Whether standard output is a terminal, and the environment does not ask for the lines of the protocol."""
+    is_terminal = sys.stdout is not None and sys.stdout.isatty()
+    return is_terminal and os.environ.get("TERM", "") not in ("", "dumb") and not wants_raw_lines()
+
+
 class Printer:
     """Prints one reply, which may have several pages. `pages.line` is the request to send.
 
-    `renderer` is None unless a person reads the output.
+    `renderer` is None unless a person reads the output. `source` is `open PATH` if the reply comes from files.
     """
 
-    def __init__(self, command: TypedCommand) -> None:
+    def __init__(self, command: TypedCommand, source: Sequence[str] = ()) -> None:
         self.output = Output()
         self._as_json = command.as_json
-        self.renderer = None if command.as_json or command.is_raw else _open_renderer(self.output)
+        self.renderer = None if command.as_json or command.is_raw else _open_renderer(self.output, command, source)
         self.pages = Pages(command.line if self.renderer is None else self.renderer.begin(command.line))
         self.is_within_page = False
         """Whether rows of the current page have been printed, so that asking again would repeat them."""
@@ -61,6 +67,12 @@ class Printer:
         if self.renderer is not None:
             self.renderer.flush()
 
+    def warn(self, text: str) -> None:
+        """Print a warning on standard error."""
+        if self.renderer is not None:
+            text = self.renderer.dialect.sentence(text)
+        complain(f"yakt: warning: {printable(text)}")
+
     def finish(self, end: bytes) -> int:
         """Print the last line of the reply, and return the exit status."""
         text, is_ok = printable_line(end), end_word(end) == "ok"
@@ -79,7 +91,7 @@ class Printer:
 
             line = parse_line(end)
             if is_ok and "warning" in line.pairs:  # standard output often goes to a program, or nowhere
-                complain(f"yakt: warning: {printable(str(line.pairs['warning']))}")
+                self.warn(str(line.pairs["warning"]))
             status = status_of_end(line)
         if self.output.failure is not None:
             complain(f"yakt: the reply could not be written: {self.output.failure.strerror}")
@@ -103,14 +115,17 @@ def print_replies(command: TypedCommand, answer: "Callable[[str], Result]") -> i
             return printer.finish(end)
 
 
-def _open_renderer(output: Output) -> "Renderer | None":
-    if sys.stdout is None or not sys.stdout.isatty() or os.environ.get("TERM", "") in ("", "dumb") or wants_raw_lines():
+def _open_renderer(output: Output, command: TypedCommand, source: Sequence[str]) -> "Renderer | None":
+    if not is_for_person():
         return None
     try:
         from rich.console import Console
 
+        from yakt.client.invocation import find_dialect
         from yakt.client.shell.render import Renderer
     except ImportError:  # rich comes with the extra `shell`
         return None
     console = Console(file=output, force_terminal=True)  # type: ignore[arg-type]  # rich only writes and flushes
-    return Renderer(console, errors=Console(stderr=True), keeps_ok_line=True)
+    return Renderer(
+        console, errors=Console(stderr=True), keeps_ok_line=True, dialect=find_dialect(command.options, source)
+    )

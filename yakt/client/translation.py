@@ -2,10 +2,11 @@
 
 import re
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from yakt.client.flags import translate_flags
 from yakt.client.typed_values import convert_values
+from yakt.client.typing_mistakes import check_items, check_line_end
 from yakt.errors import RefusedError
 from yakt.line.arguments import shown
 from yakt.line.common_options import option_of
@@ -20,44 +21,66 @@ from yakt.metadata.request import Request
 
 _WORD = re.compile(r'(?:"(?:[^"\\]|\\.)*"?|[^ \t"])+')
 """A word of a line, with its quotes."""
+_NO_TOPIC_ALTER = (
+    "there is no command topic alter; use `partition add NAME --count N` for more partitions, or "
+    "`config set topic/NAME KEY=VALUE` for a config"
+)
 
 
-def translate_words(words: Sequence[str], *, in_shell: bool = False) -> list[str]:
+def translate_words(
+    words: Sequence[str],
+    *,
+    in_shell: bool = False,
+    at_prompt: bool = False,
+    warn: Callable[[str], None] = lambda _text: None,
+) -> list[str]:
     """Translate the words of a command. Raises ValueError if they must not be sent.
 
     An unknown command without flags stays as it is, because the node may be of a later release.
+    `at_prompt` says that a person has typed the words into the shell. `warn` is called with each warning.
     """
     words = with_declared_name(words)
     spec = find_spec(words)
     if spec is None:
+        if [word.lower() for word in words[:2]] == ["topic", "alter"]:
+            raise ValueError(_NO_TOPIC_ALTER)
         end = words.index("--") if "--" in words else len(words)
         if any(map(looks_like_flag, words[:end])):
             raise ValueError(_explain_unknown_command(words))
         return words[:end] + words[end + 1 :]
     count = len(spec.words)
-    items = translate_flags(spec, words[count:], in_shell=in_shell)
+    items = translate_flags(spec, words[count:], in_shell=in_shell, warn=warn)
+    for warning in check_items(spec, items, at_prompt=at_prompt):
+        warn(warning)
     if spec.command in (SetConfigs, DeleteConfigs):
         _refuse_dry_run_among_configs(spec, items)
     return [*words[:count], *convert_values(spec, items, time.time_ns() // 1_000_000)]
 
 
-def translate_line(line: str) -> str:
+def translate_line(line: str, *, at_prompt: bool = False, warn: Callable[[str], None] = lambda _text: None) -> str:
     """Translate a line of the shell. Raises ValueError if it must not be sent."""
     words = _WORD.findall(line)
     if line.lstrip().startswith("#"):
         return line
+    for warning in check_line_end(line, at_prompt=at_prompt):
+        warn(warning)
     tag = [words.pop(0)] if words and words[0].startswith("@") else []
     if {"-h", "--help"}.isdisjoint(words):
-        translated = translate_words(words, in_shell=True)
+        translated = translate_words(words, in_shell=True, at_prompt=at_prompt, warn=warn)
     else:
         translated = ["HELP", *with_declared_name([word for word in words if word.isalpha()][:2])]
     return line if translated == words else " ".join(tag + translated)
 
 
 def with_declared_name(words: Sequence[str]) -> list[str]:
-    """Replace `describe`, which Kafka's tools have, by `show`."""
-    if len(words) > 1 and words[1].lower() == "describe" and COMMANDS.starting_with((words[0].upper(), "SHOW")):
-        return [words[0], "show", *words[2:]]
+    """Replace the names that other tools have: `describe` for a noun's read, and `cluster health` for `health`."""
+    noun, verb = (*(word.upper() for word in words[:2]), "", "")[:2]
+    if noun == "CLUSTER" and verb in ("HEALTH", "STATUS", "SUMMARY"):
+        return list(words[1:])
+    if verb == "DESCRIBE":
+        for declared in ("show", "get", "list"):
+            if COMMANDS.starting_with((noun, declared.upper())):
+                return [words[0], declared, *words[2:]]
     return list(words)
 
 

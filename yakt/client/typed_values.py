@@ -6,7 +6,7 @@ Only values that a node or a broker could not use as they are get converted, so 
 import re
 from collections.abc import Iterator, Sequence
 
-from yakt.line.arguments import BrokerIds, OffsetOrTime, ReplicaAssignment
+from yakt.line.arguments import BrokerIds, Choice, OffsetOrTime, ReplicaAssignment
 from yakt.line.common_options import option_of
 from yakt.line.registry import Argument, CommandSpec, Option
 from yakt.line.words import KEYED
@@ -46,6 +46,10 @@ def _convert(declared: Argument | Option, value: str, now_ms: int) -> str | int 
     match declared.type:
         case OffsetOrTime() if value == "now" or _WITH_UNIT.match(value):
             return _absolute_time(value, now_ms)
+        case Choice(choices=choices) if value not in choices and value.upper() in choices:
+            return value.upper()
+        case _ if isinstance(declared, Option) and declared.key.endswith("_byte_rate") and _WITH_UNIT.match(value):
+            return parse_size(value.removesuffix("/s"))
         case BrokerIds() if re.fullmatch(_IDS, value):
             return _list_of(value.split(","))
         case ReplicaAssignment() if re.fullmatch(_IDS, value.replace(":", ",")):

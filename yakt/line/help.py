@@ -11,6 +11,13 @@ from yakt.line.registry import CommandSpec
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.permissions import PERMISSIONS
 
+ABOUT_HELP = (
+    "HELP with a command explains it, for instance HELP TOPIC CREATE. Names are case-sensitive, commands are not."
+)
+ABOUT_VALUES = (
+    'Values are bare words or JSON: reason="two words". @tag before a command marks its reply. # is a comment.'
+)
+
 
 def answer_help(topic: tuple[str, ...]) -> Answer | RefusedError:
     """The reply to HELP and the words after it: all commands, those of a noun, or one in full."""
@@ -50,8 +57,8 @@ def _all_commands() -> Iterator[str]:
         group = noun
         yield f"{spec.name:<{width}}  {spec.text}"
     yield ""
-    yield "HELP with a command explains it, for instance HELP TOPIC CREATE. Names are case-sensitive, commands are not."
-    yield 'Values are bare words or JSON: reason="two words". @tag before a command marks its reply. # is a comment.'
+    yield ABOUT_HELP
+    yield ABOUT_VALUES
 
 
 def _one_command(spec: CommandSpec) -> Iterator[str]:

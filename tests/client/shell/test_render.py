@@ -63,7 +63,7 @@ def test_an_error_with_what_may_have_been_meant() -> None:
     assert shown(error) == [
         "UNKNOWN_TOPIC no topic ordrs",
         "  did you mean orders?",
-        "  try: TOPIC LIST",
+        "  try: topic list",
         "  The command may have been carried out.",
     ]
 

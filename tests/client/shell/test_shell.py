@@ -1,6 +1,7 @@
 """The shell with a pipe, and at a terminal with prompt, completion, tables and events."""
 
 import os
+import shlex
 import signal
 import socket
 import subprocess
@@ -93,7 +94,7 @@ def test_tables_errors_and_help(node: ListeningNode, terminal: Terminal) -> None
         "OK count=2",
     ]
     terminal.type_at_prompt("topic sho\r")
-    lines = terminal.see("TOPIC SHOW?")
+    lines = terminal.see("topic show?")
     assert "UNKNOWN_COMMAND there is no command TOPIC SHO" in lines
     terminal.type_at_prompt("help ping\r")
     terminal.see("Check that the server answers.")
@@ -236,7 +237,7 @@ def test_without_its_packages_the_prompt_names_them(
     monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True))
     monkeypatch.setattr(command, "PROMPT_PACKAGES", ("prompt_toolkit", "not_installed"))
     assert command.main([]) == 1
-    assert capsys.readouterr().err.endswith(f"{sys.executable} -m pip install not_installed\n")
+    assert capsys.readouterr().err.endswith(f"{shlex.quote(sys.executable)} -m pip install not_installed\n")
 
 
 def test_a_server_that_hangs_is_skipped(node: ListeningNode) -> None:

@@ -1,17 +1,17 @@
 """`yakt shell`: a prompt at a terminal; with a pipe on standard input, its lines one by one and then an exit status."""
 
 import argparse
-import importlib.util
 import os
 import signal
 import sys
 import termios
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing, suppress
 
 import trio
 
-from yakt.client.connection_options import FORMAT_OPTIONS, add_connection_options
+from yakt.client.argument_parser import CheckingParser
+from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS, add_connection_options
 from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, USAGE
 from yakt.client.login import Login, ask_login
 from yakt.client.output import Output, complain, escape_unknown_characters
@@ -22,6 +22,7 @@ from yakt.client.shell.replies import ShellReplies
 from yakt.client.shell.script import ScriptError, ScriptReader, plain_line
 from yakt.client.tls import use_tls_options
 from yakt.errors import NotReachedError
+from yakt.extras import command_to_install, missing_packages
 from yakt.line.replies import ReplyFormat, ReplyLine
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
@@ -41,7 +42,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the shell as the program `yakt-shell`, and return the exit status."""
     escape_unknown_characters()
-    parser = argparse.ArgumentParser(prog="yakt-shell")
+    parser = CheckingParser(prog="yakt-shell")
     add_arguments(parser)
     return run(parser.parse_args(argv))
 
@@ -56,15 +57,17 @@ def run(arguments: argparse.Namespace) -> int:
         _complain(exc)
         return USAGE
     is_piped = sys.stdin is None or not sys.stdin.isatty()
-    missing = [name for name in PROMPT_PACKAGES if importlib.util.find_spec(name) is None]
+    missing = missing_packages(PROMPT_PACKAGES)
     if missing and not is_piped:
-        _complain(f"the prompt needs more packages: {sys.executable} -m pip install {' '.join(missing)}")
+        _complain(f"the prompt needs more packages: {command_to_install(*missing)}")
         return REFUSED
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # until there is a prompt, Ctrl-C ends the shell without a traceback
     form: ReplyFormat = "json" if arguments.json else "kv"
     if is_piped:
         return trio.run(_run_script, servers, form, login)
-    return trio.run(_run_prompt, servers, form if arguments.json or arguments.raw or wants_raw_lines() else None, login)
+    options = {flag: value for flag in CONNECTION_OPTIONS if (value := getattr(arguments, flag.removeprefix("--")))}
+    is_raw = arguments.json or arguments.raw or wants_raw_lines()
+    return trio.run(_run_prompt, servers, form if is_raw else None, login, options)
 
 
 def _complain(message: object) -> None:
@@ -102,7 +105,7 @@ async def _run_script(servers: Sequence[Address], form: ReplyFormat, login: Logi
                 continue
             if not _has_reply(line):
                 continue
-            line_status = await replies.ask(cluster, nursery, line)
+            line_status = await replies.ask(cluster, nursery, line, number)
             status = status or line_status
             if line_status == NOT_REACHED or line.strip().upper() in ("QUIT", "EXIT"):
                 break
@@ -130,11 +133,14 @@ async def _read_script() -> AsyncGenerator[tuple[int, str], None]:
 # --- a terminal -------------------------------------------------------------------------------------------------------
 
 
-async def _run_prompt(servers: Sequence[Address], form: ReplyFormat | None, login: Login | None) -> int:
+async def _run_prompt(
+    servers: Sequence[Address], form: ReplyFormat | None, login: Login | None, options: Mapping[str, str]
+) -> int:
     """Read lines at a prompt until the end of input, QUIT or EXIT. Without `form`, replies are rendered."""
     from prompt_toolkit.patch_stdout import patch_stdout  # PROMPT_PACKAGES are slow to import
     from rich.console import Console
 
+    from yakt.client.invocation import find_dialect
     from yakt.client.shell.prompt import make_prompt
     from yakt.client.shell.render import Renderer
 
@@ -142,7 +148,7 @@ async def _run_prompt(servers: Sequence[Address], form: ReplyFormat | None, logi
     _restore_terminal_when_killed()
     with patch_stdout(raw=True):
         console = Console(file=sys.stdout, force_terminal=True)
-        renderer = Renderer(console)
+        renderer = Renderer(console, dialect=find_dialect(options, at_prompt=True))
 
         def show(text: str, line: ReplyLine) -> None:
             if form is not None:

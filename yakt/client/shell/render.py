@@ -3,12 +3,17 @@
 Text is printed with `Console.out`, which knows neither markup nor emoji codes, after `printable` has escaped it.
 """
 
+from contextlib import suppress
+
 from rich.console import Console
 
+from yakt.client.dialect import Dialect
 from yakt.client.output import printable_line, wrap_line
 from yakt.client.pages import has_option
 from yakt.client.replies import parse_line
+from yakt.client.shell import acl_rows
 from yakt.client.shell.tables import key_lines, lay_out, local_time, shown_pairs
+from yakt.client.terminal_help import TerminalHelp
 from yakt.errors import RemoteProtocolError
 from yakt.line.replies import ReplyLine, format_value
 from yakt.metadata.answers import Pairs
@@ -31,10 +36,22 @@ class Renderer:
     """Takes a reply line by line. Rows of one kind are shown together as soon as another line comes.
 
     Errors go to `errors`, if it is given. `keeps_ok_line` is for output that a script may read through a terminal: the
-    `OK` line then has no colour, and keeps its warning.
+    `OK` line then has no colour, and keeps its warning. Advice is shown in `dialect`, by default that of the shell.
     """
 
-    def __init__(self, console: Console, errors: Console | None = None, *, keeps_ok_line: bool = False) -> None:
+    def __init__(
+        self,
+        console: Console,
+        errors: Console | None = None,
+        *,
+        keeps_ok_line: bool = False,
+        dialect: Dialect | None = None,
+    ) -> None:
+        self.dialect = dialect or Dialect(at_prompt=True)
+        self.lookup: str | None = None
+        """A request whose rows `remember` needs before the reply."""
+        self._looked_up: dict[str, ReplyLine] = {}
+        self._help = TerminalHelp(self.dialect)
         self._console = console
         self._errors = errors or console
         self._keeps_ok_line = keeps_ok_line
@@ -46,23 +63,32 @@ class Renderer:
     def begin(self, line: str) -> str:
         """Prepare for the reply to a request. Returns the line to send, which asks for sentences where they exist."""
         self._command = "".join(f"{word.upper()} " for word in line.split()[:3] if not word.startswith("@"))
+        self._help = TerminalHelp(self.dialect)
+        self._looked_up = {}
+        self.lookup = acl_rows.listing_for(line) if self._command.startswith("ACL DELETE ") else None
         if self._command.startswith(("HISTORY ", "BLAME ")) and not has_option(line, "say"):
             return f"{line} say=true"
         return line
+
+    def remember(self, text: bytes) -> None:
+        """Take a row of the reply to `lookup`."""
+        with suppress(RemoteProtocolError):
+            row = parse_line(text)
+            self._looked_up[str(row.pairs.get("id"))] = row
 
     @property
     def follow_up(self) -> str | None:
         """A request whose reply `show_follow_up` needs before the `OK`. HEALTH itself only checks the quorum."""
         return _COUNT_OFFLINE if self._command.startswith("HEALTH ") else None
 
-    def show_follow_up(self, end: bytes | None, usage: str = "{}") -> None:
-        """Mention offline partitions. `end` is None without a reply. `usage` shows how to type a command, at `{}`."""
+    def show_follow_up(self, end: bytes | None) -> None:
+        """Mention offline partitions. `end` is None without a reply."""
         count = None if end is None else parse_line(end).pairs.get("leaderless")
         if not isinstance(count, int):
-            self._print(f"Offline partitions could not be counted: {usage.replace('{}', 'summary', 1)}", "yellow")
+            self._print(f"Offline partitions could not be counted: {self._typed('SUMMARY')}", "yellow")
         elif count:
             subject = "1 partition is" if count == 1 else f"{count:,} partitions are"
-            self._print(f"{subject} offline: {usage.replace('{}', 'partition list leaderless=true', 1)}", "yellow")
+            self._print(f"{subject} offline: {self._typed('PARTITION LIST leaderless=true')}", "yellow")
 
     def show_text(self, text: bytes) -> None:
         """Show a line as the node sent it. One that cannot be parsed is only escaped."""
@@ -74,7 +100,9 @@ class Renderer:
     def show(self, line: ReplyLine) -> None:
         """Show one line of a reply, or an event."""
         if line.kind == "data" and ("say" not in line.pairs or self._command.startswith("LOG ")):  # LOG needs offsets
-            if self._rows and (self._rows[0].name != line.name or len(self._rows) >= ROWS_MAX):
+            line = acl_rows.deleted_acl(line, self._looked_up)
+            rows_max = acl_rows.SORTED_MAX if self._command.startswith("ACL ") else ROWS_MAX
+            if self._rows and (self._rows[0].name != line.name or len(self._rows) >= rows_max):
                 self._show_rows()
             self._rows.append(line)
             return
@@ -82,8 +110,11 @@ class Renderer:
         match line.kind:
             case "data":
                 self._print_wrapped(_describe_change(line))
+            case "text" if self._command.startswith(("HELP ", "? ")):
+                for text in self._help.rewrite(str(line.pairs["text"])):
+                    self._print_wrapped(text)
             case "text":
-                self._print_wrapped(str(line.pairs["text"]))
+                self._print_wrapped(self.dialect.finding(str(line.pairs["text"])))
             case "event":
                 self._show_event(line)
             case "ok":
@@ -98,6 +129,9 @@ class Renderer:
             self._print_wrapped(f"The terminal is too narrow for {', '.join(self._hidden)}.", "dim")
         self._heading, self._hidden = "", []
 
+    def _typed(self, line: object) -> str:
+        return printable(self.dialect.command(str(line)))
+
     def _print(self, text: str, style: str | None = None, end: str = "\n") -> None:
         self._console.out(text, style=style, end=end, highlight=False)
 
@@ -108,6 +142,8 @@ class Renderer:
         rows, self._rows = self._rows, []
         if not rows:
             return
+        if self._command.startswith("ACL "):
+            rows.sort(key=acl_rows.acl_order)
         is_single_record = len(rows) == 1 and (not self._command or self._command.startswith(_SINGLE_RECORD))
         table = lay_out(rows, self._console.width, may_narrow=not is_single_record)
         if table is None:
@@ -126,22 +162,26 @@ class Renderer:
     def _show_ok(self, pairs: Pairs) -> None:
         reasons = pairs.get("reasons")
         for reason in reasons if isinstance(reasons, list) else ():
-            self._print_wrapped(str(reason), "yellow")
+            self._print_wrapped(self.dialect.sentence(str(reason)), "yellow")
         if pairs.get("check") is True:
             self._print("This was a dry run: nothing was written.", "dim")
         text = f"OK{_format_pairs(pairs)}"
         is_wide = len(text) > self._console.width
         if self._command.startswith(_KEYS_IN_LINES + (_KEYS_IN_LINES_IF_WIDE if is_wide else ())):
             gap = "" if self._command.startswith(_KEYS_IN_LINES) else "\n"
-            self._print(gap + "\n".join(key_lines(pairs, self._console.width)))
-        elif self._keeps_ok_line:
+            advice = {key: self._typed(pairs[key]) for key in ("hint", "warning") if pairs.get(key)}
+            self._print(gap + "\n".join(key_lines({**pairs, **advice}, self._console.width)))
+            return
+        if pairs.get("hint"):
+            self._print(f"Hint: {self._typed(pairs['hint'])}")
+        if self._keeps_ok_line:
             self._print(text)
         else:
             self._print("OK", "green", end="")
             self._print(_format_pairs(pairs, without="warning"))
             if "warning" in pairs:
                 self._print("Warning: ", "bold yellow", end="")
-                self._print(printable(str(pairs["warning"])))
+                self._print(printable(self.dialect.sentence(str(pairs["warning"]))))
 
     def _show_event(self, event: ReplyLine) -> None:
         tag = f"@{event.tag} " if event.tag else ""
@@ -152,19 +192,23 @@ class Renderer:
     def _show_error(self, error: ReplyLine) -> None:
         pairs = error.pairs
         code = printable(f"ERR {error.name}" if self._keeps_ok_line else error.name)
-        message = wrap_line(printable(f"{code} {pairs.get('msg', error.name)}"), self._errors.width)
+        text = str(pairs.get("msg", error.name))
+        if not error.name.startswith(("BAD_", "UNKNOWN_")):  # those repeat what was typed, and advise only in the hint
+            text = self.dialect.sentence(text)
+        message = wrap_line(printable(f"{code} {text}"), self._errors.width)
         self._errors.out(code, style=None if self._keeps_ok_line else "red", end="", highlight=False)
         lines = message.removeprefix(code).split("\n")
         if near := pairs.get("near") or pairs.get("did-you-mean"):
             is_option = error.name == "BAD_ARGUMENT" and "near" not in pairs  # without its =, it would be an argument
             names = map(str, near) if isinstance(near, list) else [f"{near}=" if is_option else str(near)]
-            lines.append(f"  did you mean {', '.join(names)}?")
+            meant = ", ".join(names)
+            lines.append(f"  did you mean {meant.lower() if error.name == 'UNKNOWN_COMMAND' else meant}?")
         if error.name == "NOT_LEADER" and pairs.get("address"):
             lines.append(f"  the active controller is at {pairs['address']}")
         if error.name == "UNAUTHENTICATED":  # the node's hint, AUTH, holds for only one connection
             lines.append("  log in with --user USER, which asks for the password or takes $YAKT_PASSWORD")
         elif pairs.get("hint") is not None:
-            lines.append(f"  try: {pairs['hint']}")
+            lines.append(f"  try: {self._typed(pairs['hint'])}")
         self._errors.out("\n".join(map(printable, lines)), highlight=False)
         if pairs.get("applied") == "maybe":
             self._errors.out("  The command may have been carried out.", style="yellow", highlight=False)

@@ -36,9 +36,14 @@ class ShellReplies:
         self._end: bytes | None = None
         self._follow_up: str | None = None
         self._is_within_page = False
+        self._is_looking_up = False
 
     def take(self, text: str, line: ReplyLine) -> None:
         """Handle a line from the node."""
+        if self._renderer is not None and self._is_looking_up and line.kind != "event":
+            if not line.is_end:
+                self._renderer.remember(text.encode())
+            return
         if not line.is_end:
             self._is_within_page |= line.kind != "event"
             self._show(text, line)
@@ -53,10 +58,13 @@ class ShellReplies:
         if self._end is not None and self._follow_up is None:
             self._show_end(self._end)
 
-    async def ask(self, cluster: ShellConnection, nursery: trio.Nursery, typed: str) -> int:
-        """Translate and send a line, and return its exit status."""
+    async def ask(self, cluster: ShellConnection, nursery: trio.Nursery, typed: str, number: int | None = None) -> int:
+        """Translate and send a line, and return its exit status. `number` counts the lines of a script."""
+        place = "" if number is None else f"line {number}: "
         try:
-            line = translate_line(typed)
+            line = translate_line(
+                typed, at_prompt=number is None, warn=lambda text: complain(f"yakt-shell: {place}warning: {text}")
+            )
         except ValueError as exc:
             complain(f"yakt-shell: {exc}")
             return USAGE
@@ -74,6 +82,13 @@ class ShellReplies:
                 self._renderer.flush()
 
     async def _ask_all(self, cluster: ShellConnection, nursery: trio.Nursery) -> int:
+        if self._renderer is not None and self._renderer.lookup is not None:
+            self._is_looking_up = True
+            try:
+                if (failure := await self._send(cluster, nursery, self._renderer.lookup)) is not None:
+                    return failure
+            finally:
+                self._is_looking_up = False
         while self._end is None:
             if (failure := await self._send(cluster, nursery, self._pages.line)) is not None:
                 if self._pages.is_continued or self._is_within_page:

@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+import msgspec
 from rich.cells import cell_len
 
 from yakt.line.replies import ReplyLine, format_value
@@ -29,6 +30,11 @@ _NAMES = ("name", "topic", "host", "resource", "principal", "entity", "key", "us
 is longer than its column is never cut: the rest of its row continues on the next line, as in the output of df."""
 _NAME_WIDTH_MIN = 8
 _GAP = "  "
+_UNITS: Mapping[str, Mapping[str, int]] = {
+    "ms": {"days": 86_400_000, "hours": 3_600_000, "minutes": 60_000, "seconds": 1000},
+    "bytes": {"TiB": 1 << 40, "GiB": 1 << 30, "MiB": 1 << 20, "KiB": 1 << 10},
+}
+"""The units of a config, largest first, by the last part of its name."""
 
 
 class Table(NamedTuple):
@@ -103,9 +109,23 @@ def key_lines(pairs: Pairs, width: int, indent: str = "") -> Iterator[str]:
 
 def shown_pairs(row: ReplyLine) -> Pairs:
     """The values of a row that say something: null, "" and empty lists usually do not."""
+    if row.name == "config" and (amount := _with_unit(str(row.pairs.get("key")), str(row.pairs.get("value")))):
+        row = msgspec.structs.replace(row, pairs={**row.pairs, "value": f"{row.pairs['value']} ({amount})"})
     if row.name == "quota":
         return {key: "<default>" if value == "" else value for key, value in row.pairs.items() if value is not None}
     return {key: value for key, value in row.pairs.items() if value not in (None, "", [], {}) or key in _ALWAYS_SHOWN}
+
+
+def _with_unit(key: str, value: str) -> str | None:
+    """The value of a config as in `7 days`. None if it is small, or so large that it stands for no limit."""
+    if not value.isdecimal() or len(value) > 16:
+        return None
+    for unit, size in _UNITS.get(key.rpartition(".")[2], {}).items():
+        if int(value) >= size:
+            number = f"{int(value) / size:.1f}".removesuffix(".0")
+            about = "about " if int(value) * 10 % size else ""
+            return f"{about}{number} {unit.removesuffix('s') if number == '1' else unit}"
+    return None
 
 
 def cell(key: str, value: Value) -> str:

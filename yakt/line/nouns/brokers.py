@@ -157,6 +157,7 @@ BROKERS = (
             "The demotion is stored as the broker's config yakt.demoted, so it outlasts restarts.",
             "check=true is a dry run: it gives the same counts, and shows the first 100 records.",
         ),
+        examples=(Example(line="BROKER DEMOTE 11 check=true", text="how many leaderships would move"),),
     ),
     CommandSpec(
         name="BROKER PROMOTE",

@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from yakt.line.arguments import Choice, Integer
 from yakt.line.registry import CommandSpec, Example, FreeOptions, JointField, Option
 from yakt.metadata.commands import FeatureChange, SetFeatures
+from yakt.metadata.features import RECORD_CHANGES
 from yakt.metadata.queries import ListControllers, ListFeatures
 
 
@@ -44,8 +45,8 @@ FEATURES = (
         reply=("offset",),
         notes=(
             "Every registered broker and controller must support the new level. kraft.version can only be "
-            "raised. metadata.version cannot be downgraded from 23 or later to below 23, or from 30 or "
-            "later to below 30.",
+            "raised. metadata.version cannot be downgraded below any of these levels once it has reached it: "
+            f"{', '.join(map(str, RECORD_CHANGES))}.",
         ),
         examples=(
             Example(

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import trio
 
-from yakt.client import one_shot
+from yakt.client.command_help import print_help
 from yakt.client.command_words import TypedCommand, read_command, split_options
 from yakt.client.connection_options import CONNECTION_OPTIONS
 from yakt.client.exit_status import NOT_REACHED, USAGE
 from yakt.client.output import complain
-from yakt.client.printing import print_replies
+from yakt.client.printing import Printer, print_replies
 from yakt.client.servers import parse_addresses
 from yakt.errors import RefusedError
 from yakt.line.grammar import parse
@@ -35,9 +35,9 @@ _OPTIONS = {"--bootstrap-server": "the address of a broker, HOST:PORT", "--comma
 def run(words: Sequence[str]) -> int:
     """Print the reply as that of a node, and return the exit status. Raises YaktError if the login is refused."""
     try:
-        items, _ = split_options(words, _OPTIONS)
+        items, options = split_options(words, _OPTIONS)
         if items[:1] == ["help"] or not {"-h", "--help"}.isdisjoint(items):
-            return one_shot.run(items)
+            return print_help(items, options)
         command = read_command(words, _OPTIONS)
         arguments = _cluster_arguments(command)
     except ValueError as exc:
@@ -70,7 +70,7 @@ def run(words: Sequence[str]) -> int:
         complain(f"yakt: {printable(str(exc))}")
         return NOT_REACHED
     for warning in warnings:
-        complain(f"yakt: warning: {printable(warning)}")
+        Printer(command).warn(warning)
     return status
 
 

@@ -21,6 +21,7 @@ import msgspec
 import trio
 
 from yakt.client import one_shot
+from yakt.client.argument_parser import CheckingParser
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import Progress, complain
@@ -52,7 +53,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = """\
 examples:
   yakt open /var/lib/kafka topic list
-  yakt open /var/lib/kafka history orders:0 say=true
+  yakt open /var/lib/kafka history orders:0
   yakt open /var/lib/kafka snapshot save metadata.backup
   yakt open metadata.backup                          the shell, or a script on standard input
   yakt open metadata.backup --http 127.0.0.1:7301    the live page, until Ctrl-C or SIGTERM
@@ -83,7 +84,7 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Carry out the command, run the shell, or serve; the exit status. Raises YaktError."""
-    after_path = argparse.ArgumentParser(prog="yakt open", usage=argparse.SUPPRESS, add_help=False, allow_abbrev=False)
+    after_path = CheckingParser(prog="yakt open", usage=argparse.SUPPRESS, add_help=False, allow_abbrev=False)
     _add_options(after_path)
     _, words = after_path.parse_known_args(arguments.command, arguments)
     if words in (["-h"], ["--help"]):
