@@ -210,3 +210,21 @@ def test_only_a_broker_with_a_lasting_fault_is_demoted_and_never_two(seed):
     fleet.run(95)
     assert (fleet.demoted, fleet.signs, fleet.takes_writes) == (set(), {}, True)
     assert fleet.ever_demoted == {first.id}
+
+
+def test_a_broker_whose_probes_are_known_to_be_blocked_does_not_prevent_another_demotion():
+    fleet = Fleet(5)
+    fleet.do("CONFIG SET broker/4 yakt.demoted=false")
+    fleet.fail(4, "listener")
+    fleet.run(15)
+    fleet.fail(0, "disk")
+    fleet.run(10)
+    assert (fleet.ever_shown, fleet.demoted) == ({0, 4}, {0})
+
+
+def test_a_broker_that_was_demoted_by_hand_leaves_the_isrs_when_it_stalls():
+    fleet = Fleet()
+    fleet.do("BROKER DEMOTE 0")
+    fleet.fail(0, "disk")
+    fleet.run(10, replicates=False)
+    assert fleet.takes_writes

@@ -95,6 +95,7 @@ def test_only_an_eligible_replica_takes_over_from_a_lone_leader(line):
     fleet.change_isr(0, 0)
     with pytest.raises(RefusedError, match="out of sync"):
         fleet.do("PARTITION LEADER t:0 to=1")
+    assert "from outside the ISR" in fleet.do("BROKER DEMOTE 0", check=True)["warning"]
     assert "acks=1" in fleet.do(line)["warning"]
     fleet.wait(1)
     row = fleet.rows[0]

@@ -292,3 +292,27 @@ def test_the_replacement_of_a_dead_broker_leads_on_request(brokers):
     brokers.do("PARTITION REASSIGN t:0 replicas=[13]")
     assert "may be empty" in brokers.do("PARTITION LEADER t:0 unclean=true")["warning"]
     assert brokers.row.leader == 13
+
+
+def test_a_replica_that_is_being_added_does_not_replace_old_ones_with_new_directory_ids(brokers):
+    brokers.create("11,12")
+    brokers.do(ALLOW_UNCLEAN)
+    brokers.stop(11, 12)
+    brokers.do("PARTITION REASSIGN t:0 replicas=[11,12,13]")
+    brokers.replace(11)
+    brokers.replace(12)
+    brokers.cluster.lead()
+    brokers.cluster.wait(1)
+    assert brokers.row.leader == NO_LEADER
+    assert brokers.do("PARTITION LEADER t:0 to=12 unclean=true")["leader"] == 12
+
+
+def test_a_cancellation_does_not_forget_the_last_in_sync_replica_because_of_its_new_directory_id(brokers):
+    brokers.create("11,12")
+    brokers.do(ALLOW_UNCLEAN)
+    brokers.stop(11, 12)
+    brokers.do("PARTITION REASSIGN t:0 replicas=[11,12,13]")
+    brokers.replace(12)
+    brokers.do("PARTITION CANCEL t:0")
+    brokers.replace(11)
+    assert brokers.row.leader == 12

@@ -132,9 +132,10 @@ def cancel(state: State, command: CancelReassignment, context: DecisionContext) 
                 f"{_list(replicas)} is in sync",
                 topic=row.topic,
             )
-        kept = [one for one in replicas if one not in emptied]
-        latest = [one for one in last_in_sync(row) if one in replicas]
-        isr = (*kept, *latest, *replicas)[:1]
+        if row.leader == NO_LEADER and any(one in replicas and one in emptied for one in last_in_sync(row)):
+            isr = row.isr  # The unclean election chooses a leader. Until it can, the last in-sync replica stays known.
+        else:
+            isr = (next((one for one in replicas if one not in emptied), replicas[0]),)
     target = PartitionTarget(isr=isr, replicas=replicas, removing=(), adding=())
     return _change(state, row, target, election_type(state, context.settings, row.topic))
 

@@ -11,7 +11,8 @@ broker is demoted only if all of this holds:
   at slightly different times, and they also recover one by one. Neither the first nor the last of them is alone.
 - No other broker is demoted automatically. That is in the log, so it holds across a failover.
 - A sign that the previous controller has written has lasted for QUIET_S under this one.
-- The operator has not set `yakt.demoted=false`.
+- The operator has not set `yakt.demoted=false`. That is the remedy for a firewall that blocks only the probes, so such
+  a broker does not prevent the demotion of another one merely by being unreachable.
 
 A stalled or dropped broker is of no use as a follower either, and its leaders would wait for it until
 replica.lag.time.max.ms has passed. So it also leaves the ISRs, even if it was demoted by hand. An unreachable broker
@@ -144,9 +145,11 @@ class AutoDemoter:
         self._publish(found, write)
         self._promote_recovered(found, clock, write)
         leaving = None
-        if len(found) == 1 and (causes := self._causes_to_act(found[0], clock)):
-            self._demote(found[0].id, causes, clock, write)
-            leaving = None if causes == [Sign.UNREACHABLE] else found[0].id
+        excused = {signs.id for signs in found if self._is_known_false_alarm(signs)}
+        degraded = [signs for signs in found if signs.id not in excused]
+        if len(degraded) == 1 and (causes := self._causes_to_act(degraded[0], excused, clock)):
+            self._demote(degraded[0].id, causes, clock, write)
+            leaving = None if causes == [Sign.UNREACHABLE] else degraded[0].id
         self._leaving = leaving
         self._grown.clear()
 
@@ -170,13 +173,16 @@ class AutoDemoter:
                 write([ConfigRecord(BROKER_CONFIG, str(broker_id), DEMOTED, None)], reason)
                 del self._last_sign_at[broker_id]
 
-    def _causes_to_act(self, signs: BrokerSigns, clock: float) -> list[Sign]:
+    def _is_known_false_alarm(self, signs: BrokerSigns) -> bool:
+        return signs.names == [Sign.UNREACHABLE] and demotion_of(self._state, signs.id) is Demotion.FORBIDDEN
+
+    def _causes_to_act(self, signs: BrokerSigns, excused: set[int], clock: float) -> list[Sign]:
         """The signs of the only degraded broker that may be acted on now."""
         if clock < self._acts_from or self._last_sign_at.keys() - {signs.id}:
             return []
         if demotion_of(self._state, signs.id) is Demotion.FORBIDDEN:
             return []
-        others = [known for other, known in self.detector.evidence.items() if other != signs.id]
+        others = [known for other, known in self.detector.evidence.items() if other not in (signs.id, *excused)]
         if any(clock - known.suspected_at < QUIET_S for known in others):
             return []
         enabled = self._settings.demote_brokers_on

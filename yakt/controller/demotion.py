@@ -38,7 +38,7 @@ def demote(state: State, command: DemoteBroker, context: DecisionContext) -> Dec
             yield [ConfigRecord(BROKER_CONFIG, str(broker_id), DEMOTED, Demotion.MANUAL.value)]
         builder = PartitionChangeBuilder(state, also_demoted=broker_id)
         keys = list(state.partitions.keys_of(broker_id))
-        moved = staying = 0
+        moved = staying = out_of_sync = 0
         for start in range(0, len(keys), PIECE_PARTITIONS):
             if start:
                 yield []
@@ -46,20 +46,28 @@ def demote(state: State, command: DemoteBroker, context: DecisionContext) -> Dec
             led = [row for row in rows if row is not None and row.leader == broker_id]
             changes = [change for row in led if (change := move_leadership(builder, row)) is not None]
             moved += len(changes)
+            out_of_sync += sum(change.isr == (change.leader,) for change in changes)
             staying += len(led) - len(changes)
             if changes:
                 yield changes
         pairs.update(moved=moved, staying=staying)
-        add_warning(pairs, _costs(broker_id, before, moved, staying))
+        add_warning(pairs, _costs(broker_id, before, moved, staying, out_of_sync))
         if staying:
             pairs["hint"] = f"PARTITION LIST leader={broker_id}"
 
     return Decision(decide(), pairs, may_split=True, is_bulk=True)
 
 
-def _costs(broker_id: int, before: Demotion | None, moved: int, staying: int) -> Iterator[str]:
+def _costs(
+    broker_id: int, before: Demotion | None, moved: int, staying: int = 0, out_of_sync: int = 0
+) -> Iterator[str]:
     if moved:
         yield f"Records with acks=1 that only broker {broker_id} has are lost."
+    if out_of_sync:
+        yield (
+            f"In {out_of_sync} of the partitions, an eligible replica from outside the ISR takes over. If that replica "
+            "is the one at fault, consumers can no longer read there either."
+        )
     if staying:
         yield (
             f"Broker {broker_id} still leads {staying} partition{'s'[: staying != 1]}, where no other replica that is "
@@ -95,7 +103,7 @@ def with_config(decision: Decision, name: str, text: str, context: DecisionConte
     elif demotion is None:
         add_warning(decision.pairs, [f"This value of {DEMOTED} demotes nobody: choose true, auto or false."])
     elif demotion is not Demotion.FORBIDDEN:
-        add_warning(decision.pairs, _costs(int(name), None, moved=1, staying=0))
+        add_warning(decision.pairs, _costs(int(name), None, moved=1))
         decision.then = lambda _last_offset: context.demoter.note_demotion(int(name), context.now)
     return decision
 

@@ -21,7 +21,7 @@ from enum import Enum, IntEnum
 
 import msgspec
 
-from yakt.controller.replaced_disks import emptied_replicas, marked_replicas
+from yakt.controller.replaced_disks import marked_replicas
 from yakt.ids import Uuid
 from yakt.image.demotion import demotion_of, is_demoted, signs_of
 from yakt.image.state import State
@@ -113,12 +113,10 @@ def choose_unclean(row: PartitionRow, available: Sequence[int], *, is_requested:
 
     Kafka takes the first. But a reassignment lists its new replicas first, and they are empty if the partition was
     already offline when they were added. So they come last here. If only they are available, an offline partition
-    waits for an old replica that has kept its disk, unless somebody requests the election.
+    waits, unless somebody requests the election. Even an old replica with a new directory id may have all records.
     """
     chosen = min(available, key=lambda one: one in row.adding)
-    if chosen not in row.adding or is_requested or row.leader != NO_LEADER:
-        return chosen
-    return NO_LEADER if set(row.replicas).difference(row.adding, emptied_replicas(row)) else chosen
+    return chosen if chosen not in row.adding or is_requested or row.leader != NO_LEADER else NO_LEADER
 
 
 class LeaderElection:

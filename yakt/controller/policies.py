@@ -235,10 +235,13 @@ class PolicyJudge:
                     yield from self._of_change(state, changes, number, topic, broker, key)
 
     def _brokers_that_differ(self, state: State, key: str) -> list[str]:
-        """The brokers with defaults of their own that matter for this config, after "", which stands for the others."""
-        names = {BROKER_SYNONYMS.get(key), BROKER_SYNONYMS[_CLEANUP_POLICY]}
-        nodes = map(str, sorted({*state.broker_ids(), *self._controller_ids}))
-        return ["", *(one for one in nodes if not names.isdisjoint(state.configs_set(BROKER_CONFIG, one)))]
+        """One broker for each combination of own defaults that matter for this config. "" stands for those without."""
+        names = (BROKER_SYNONYMS.get(key, ""), BROKER_SYNONYMS[_CLEANUP_POLICY])
+        by_defaults: dict[tuple[str | None, ...], str] = {(None, None): ""}
+        for broker in map(str, sorted({*state.broker_ids(), *self._controller_ids})):
+            if own := state.configs_set(BROKER_CONFIG, broker):
+                by_defaults.setdefault(tuple(map(own.get, names)), broker)
+        return list(by_defaults.values())
 
     def _of_change(
         self, state: State, changes: _Changes, number: int, topic: str, broker: str, key: str

@@ -140,7 +140,7 @@ def _leadership(state: MetadataImage, context: ExplainContext, row: PartitionRow
         yield Finding(f"Broker {row.leader} leads although {' and '.join(found)}.")
         yield Lookup(f"EXPLAIN broker/{row.leader}")
     yield _succession(state, context, row)
-    if row.isr == (row.leader,) and len(row.replicas) > 1 and not row.elr:
+    if row.isr == (row.leader,) and len(row.replicas) > 1 and not set(row.elr).difference(emptied_replicas(row)):
         yield unflushed(row.leader)
     preferred = row.replicas[0]
     if preferred == row.leader:
