@@ -65,6 +65,8 @@ CASES = {
         f"TOPIC CREATE payments.a; CONFIG SET broker/ log.retention.ms={30 * DAY}",
         "CONFIG SET broker/ log.cleanup.policy=compact; TOPIC CREATE payments.a config.cleanup.policy=compact,delete; "
         "CONFIG SET broker/ log.retention.ms=1",
+        "CONFIG SET broker/ log.cleanup.policy=compact; CONFIG SET broker/2 log.cleanup.policy=delete; "
+        "TOPIC CREATE payments.a; CONFIG SET broker/ log.retention.ms=1",
         OFFSETS + "TOPIC DELETE __consumer_offsets",
     ],
     "min_replication": [

@@ -316,3 +316,13 @@ def test_a_cancellation_does_not_forget_the_last_in_sync_replica_because_of_its_
     brokers.do("PARTITION CANCEL t:0")
     brokers.replace(11)
     assert brokers.row.leader == 12
+
+
+def test_the_last_leader_does_not_wait_for_an_eligible_replica_that_may_be_empty():
+    brokers = Brokers(has_elr=True)
+    brokers.create("11,12", least=2)
+    brokers.stop(11, 12)
+    brokers.replace(11)
+    del brokers.epochs[12]  # It has crashed.
+    brokers.start(12)
+    assert brokers.row.leader == 12

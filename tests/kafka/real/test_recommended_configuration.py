@@ -68,7 +68,7 @@ def test_no_record_is_lost_in_a_roll_and_with_a_hung_disk(kafka_tools, tmp_path,
             disk.heal()
             cluster.wait("PARTITION LIST under-replicated=true", lambda rows: not rows)
 
-        cluster.wait("TOPIC LIST", lambda rows: "__consumer_offsets" in str(rows))
+        assert admin.run("console-consumer", "--topic", "orders", "--from-beginning", "--max-messages", "1").status == 0
         with pytest.raises(RefusedError, match="cannot be deleted"):
             cluster.ask("TOPIC DELETE __consumer_offsets")
         processes.kill_all(cluster.processes.brokers.values())
