@@ -140,11 +140,13 @@ class ModelBrokers:
         topic = SimpleNamespace(topic="orders", partition_result=results)
         return topics.ElectLeadersResponse(replica_election_results=(topic,))
 
-    async def ask_broker(self, _broker, _api, request):
+    async def ask_broker(self, broker, _api, request):
         """Answer ListOffsets."""
         results = []
         for asked in request.topics[0].partitions:
             one = self.partitions[asked.partition_index]
             position = (one.end, one.epoch) if asked.timestamp == list_offsets.LATEST else (one.start, one.first_epoch)
+            if request.replica_id == -1 and self.faults.get(broker) == "cannot lead":
+                position = (one.end - 1, one.epoch)  # the high watermark
             results.append(list_offsets.ListOffsetsPartitionResponse(asked.partition_index, 0, -1, *position))
         return list_offsets.ListOffsetsResponse(topics=(list_offsets.ListOffsetsTopicResponse("orders", results),))

@@ -113,3 +113,9 @@ async def test_a_follower_that_catches_up_after_its_restart_is_not_blamed_on_its
     kafka.partitions, kafka.catch_up_s = [Partition((11, 12), 11, (11, 12))], 3
     assert await kafka.roll(except_unavoidable=True, canary_s=1) == "finished"
     assert (LOST(11) in str(kafka.rows), kafka.canaries) == (False, [[11]])
+
+
+@pytest.mark.parametrize(("shrink_s", "reason"), [(80, LOST(11)), (1000, "followers do not fetch from broker 11")])
+async def test_a_canary_does_not_pass_while_the_controller_puts_off_the_shrinking_of_its_isr(kafka, shrink_s, reason):
+    kafka.change, kafka.shrink_s = "cannot lead", shrink_s
+    assert (reason in await kafka.roll(), kafka.restarted) == (True, [11])

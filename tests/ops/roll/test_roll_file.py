@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from tests.ops.syncs import link_elsewhere, record_syncs
+from yakt.ops.roll.log_ends import Position
 from yakt.ops.roll.roll_file import Before, Entry, RollFileError, open_roll_file
-from yakt.ops.roll.single_replicas import Position
 
 STORED = (
     b'{"yakt_roll":1,"cluster":"c"}\n{"id":11,"state":"pending"}\n{"id":11,"state":"started","is_reachable":true}\n'

@@ -5,7 +5,7 @@ A broker that has rejoined its ISRs has only shown that it can fetch from others
 - **Nobody can fetch from it**, for example because its new certificate has the wrong host name. Once it leads, it drops
   all followers from its ISRs, and writes with acks=all fail. The followers look guilty, although they are healthy.
 - **It has lost a disk** with the last in-sync replica of a partition. The partition then stays offline. If the disk is
-  merely empty, the partition may instead start again without records, which `single_replicas` detects.
+  merely empty, the partition may instead start again without records, which `log_ends` detects.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -60,6 +60,10 @@ class Replication:
             if state.leader_id in leaders and len(state.isr_nodes) > 1 and name[0] not in self._excepted:
                 found.setdefault(state.leader_id, set()).add(name)
         return found
+
+    def fully_replicated(self, names: set[PartitionName]) -> set[PartitionName]:
+        """Those of these online partitions whose replicas are all in sync."""
+        return names.difference(one.name for one in self._short)
 
     # --- a leader without followers
 

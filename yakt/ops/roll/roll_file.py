@@ -30,7 +30,7 @@ from msgspec.structs import replace
 
 from yakt.errors import YaktError
 from yakt.ops.brokers.model import PartitionName
-from yakt.ops.roll.single_replicas import LogEnds
+from yakt.ops.roll.log_ends import LogEnds
 from yakt.storage.files import sync_file, sync_path
 
 SIZE_MAX = 16 << 20

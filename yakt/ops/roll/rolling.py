@@ -27,16 +27,16 @@ from yakt.ops.brokers.admin import Admin, not_needed
 from yakt.ops.brokers.broker_links import ContactLost
 from yakt.ops.brokers.description import Quorum
 from yakt.ops.brokers.liveness import Liveness, Prober
-from yakt.ops.brokers.model import some_partitions
+from yakt.ops.brokers.model import PartitionName, some_partitions
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.follow.quorum_rows import SILENT_MS
 from yakt.ops.roll.damage import advice_for_disks
+from yakt.ops.roll.log_ends import find_losses, find_uncommitted, read_log_ends
 from yakt.ops.roll.report import Report
 from yakt.ops.roll.restart_command import check_commands, words_for
 from yakt.ops.roll.restarts import Restarts
 from yakt.ops.roll.roll_file import Before, Entry, RollFile
 from yakt.ops.roll.rounds import Check, RollRefusedError, Rules, Server
-from yakt.ops.roll.single_replicas import find_losses, read_log_ends
 from yakt.ops.roll.stop_watcher import StopWatcher
 
 POLL_MIN_S, POLL_MAX_S = 0.1, 2.0
@@ -344,12 +344,24 @@ class Roll:
         while not is_last:
             await trio.sleep_until(min(end, trio.current_time() + POLL_MAX_S))
             is_last = trio.current_time() >= end
-            still_led = (await self._see_canaries()).replication.followed(led)
+            check = await self._see_canaries()
+            still_led = check.replication.followed(led)
             for one, partitions in led.items():
                 partitions.intersection_update(still_led.get(one, ()))
                 if not partitions:
                     raise _NotYetError(f"{self._server(one)} has stopped leading its followers while it was watched")
+        for one, partitions in led.items():
+            await self._require_commits(check, one, partitions)
         self._file.change(led, canary="passed")
+
+    async def _require_commits(self, check: Check, leader: int, partitions: set[PartitionName]) -> None:
+        """A full ISR alone proves nothing, because a controller that demotes brokers can put off its shrinking.
+
+        The high watermark stands still meanwhile. It also does so under min ISR, so only full ISRs are looked at.
+        """
+        names = check.replication.fully_replicated(partitions)
+        if stuck := await find_uncommitted(self._prober.links, leader, names, check.shrink_time_s(leader)):
+            raise _NotYetError(f"followers do not fetch from {self._server(leader)}: {some_partitions(stuck)}")
 
     async def _see_canaries(self) -> Check:
         check = await self._see_undamaged()

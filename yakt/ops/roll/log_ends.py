@@ -1,6 +1,6 @@
-"""Checks that partitions with a single replica still have their records after a restart.
+"""Asks a restarted broker what metadata cannot show: whether it has kept its records, and whether they get committed.
 
-A broker that returns with an empty disk is elected again for such a partition, and creates a new log. The metadata then
+A broker that returns with an empty disk is elected again where it had the only replica. The metadata then
 looks healthy, so the roll asks the broker itself. Sizes would not do, because retention and compaction shrink them.
 
 A log has lost records if it ends earlier than before. Producers may already have refilled it beyond that offset, but
@@ -10,6 +10,8 @@ then its first record has a leader epoch that did not exist before the restart.
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple, TypeAlias
 
+import trio
+
 from yakt.ids import format_uuid
 from yakt.kafka.messages import list_offsets as wire
 from yakt.ops.brokers.admin import PARTITIONS_MAX, by_topic, chunks
@@ -17,6 +19,10 @@ from yakt.ops.brokers.broker_links import LIST_OFFSETS, BrokerLinks
 from yakt.ops.brokers.description import Description
 from yakt.ops.brokers.liveness import check_error
 from yakt.ops.brokers.model import PartitionName
+
+POLL_S = 0.5
+_CONSUMER_ID = -1
+"""With this replica id, the latest offset is the high watermark."""
 
 
 class Position(NamedTuple):
@@ -57,6 +63,20 @@ async def find_losses(
     return sorted(shorter | refilled)
 
 
+async def find_uncommitted(
+    links: BrokerLinks, leader: int, names: Iterable[PartitionName], limit_s: float
+) -> list[PartitionName]:
+    """The partitions whose high watermark does not reach their present log end in time. Raises KafkaError."""
+    ends = await _positions(links, leader, names, wire.LATEST)
+    deadline = trio.current_time() + limit_s
+    while True:
+        committed = await _positions(links, leader, ends, wire.LATEST, _CONSUMER_ID)
+        ends = {name: ends[name] for name, mark in committed.items() if mark.offset < ends[name].offset}
+        if not ends or trio.current_time() >= deadline:
+            return sorted(ends)
+        await trio.sleep(POLL_S)
+
+
 def _single_replicas(description: Description, broker_id: int) -> dict[PartitionName, str]:
     """The online partitions whose only replica is on this broker, with the ids of their topics."""
     return {
@@ -68,7 +88,11 @@ def _single_replicas(description: Description, broker_id: int) -> dict[Partition
 
 
 async def _positions(
-    links: BrokerLinks, broker_id: int, names: Iterable[PartitionName], timestamp: int
+    links: BrokerLinks,
+    broker_id: int,
+    names: Iterable[PartitionName],
+    timestamp: int,
+    replica_id: int = wire.DEBUGGING_REPLICA_ID,
 ) -> dict[PartitionName, Position]:
     found = {}
     for chunk in chunks(list(names), PARTITIONS_MAX):
@@ -76,7 +100,7 @@ async def _positions(
             wire.ListOffsetsTopic(topic, tuple(wire.ListOffsetsPartition(one, -1, timestamp) for one in numbers))
             for topic, numbers in by_topic(chunk)
         )
-        request = wire.ListOffsetsRequest(wire.DEBUGGING_REPLICA_ID, topics=asked)
+        request = wire.ListOffsetsRequest(replica_id, topics=asked)
         response: wire.ListOffsetsResponse = await links.ask_broker(broker_id, LIST_OFFSETS, request)
         for topic in response.topics:
             for one in topic.partitions:
