@@ -308,7 +308,8 @@ def test_a_plan_file_of_an_earlier_release_can_be_applied_resumed_and_cancelled(
     if task != "apply":
         cluster.lag(13)
         with subprocess.Popen(run_release(old, *applying), stdout=subprocess.PIPE, text=True) as process:
-            first = process.stdout.readline()
+            # Throttled replicas that other tests have left cause a warning first.
+            first = next(line for line in process.stdout if "the throttle also applies" not in line)
             process.kill()
         assert ("moving=1 waiting=1" in first, bool(recorded(path))) == (True, True)
     if task == "resume":
