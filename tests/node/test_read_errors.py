@@ -190,6 +190,9 @@ async def test_a_node_that_cannot_repair_serves_a_backup_from_its_memory(monkeyp
         one.files.reported_space = Space(0, 0)
         one.snapshots.disk_bytes = lambda: None
         await one.scrubber.repair()
-        await trio.sleep(2 * snapshots.CHECK_S)
+        for _ in range(3):  # A slow backup outlasts the repair.
+            await trio.sleep(snapshots.KEPT_IN_MEMORY_S / 2)
+            assert one.snapshots.holder_of(snapshot_id) is holder
+        await trio.sleep(snapshots.KEPT_IN_MEMORY_S + 2 * snapshots.CHECK_S)
         assert (one.codes(), one.snapshots.holder_of(snapshot_id)) == ([], one.store)
         nursery.cancel_scope.cancel()

@@ -38,6 +38,8 @@ CLEAN_S = 60.0
 PART_SIZE = 3 << 16
 """How many bytes of a snapshot one reply has: 256 KiB in Base64, so that no other client waits long. The size is a
 multiple of 3, so that parts can be concatenated before they are decoded."""
+KEPT_IN_MEMORY_S = 60.0
+"""Once the disk works again, a snapshot stays in memory this long after its last use, so that backups can finish."""
 GROWTH = 2
 """The next snapshot is due when the log has grown by this many times the last one's size, and by `snapshot_bytes`."""
 
@@ -95,6 +97,7 @@ class SnapshotsOnRequest:
         """If so, `request` keeps its snapshot in memory. A failed write would end the node just when somebody tries to
         save what may be the only copy of the metadata."""
         self._in_memory: SnapshotInMemory | None = None
+        self._in_memory_used_at = 0.0
         self._present = present
         self._counts: dict[OffsetAndEpoch, int] = {}
         self._turn = trio.Lock()
@@ -125,7 +128,10 @@ class SnapshotsOnRequest:
 
     def holder_of(self, snapshot_id: OffsetAndEpoch) -> ServiceStore | SnapshotInMemory:
         """Where SNAPSHOT READ finds a snapshot."""
-        return self._in_memory if self._in_memory is not None and self._in_memory.id == snapshot_id else self.store
+        if self._in_memory is None or self._in_memory.id != snapshot_id:
+            return self.store
+        self._in_memory_used_at = trio.current_time()
+        return self._in_memory
 
     async def wait_written(self, snapshot_id: OffsetAndEpoch) -> None:
         """Return when the snapshot is written, if `request` has promised it; at once for any other."""
@@ -225,6 +231,7 @@ class SnapshotsOnRequest:
         kept = SnapshotInMemory(snapshot_id)
         await self._encode(snapshot_id, pinned, kept.data.extend)
         self._in_memory = kept
+        self._in_memory_used_at = trio.current_time()
         logger.warning("a snapshot is kept only in memory, because the disk is failing", offset=snapshot_id.offset)
 
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
@@ -294,7 +301,7 @@ class Snapshots(SnapshotsOnRequest):
                 await self._wanted.wait()
             self._wanted = trio.Event()
             self.store.save_recovery_point()
-            if not self.is_disk_failing():
+            if not self.is_disk_failing() and trio.current_time() > self._in_memory_used_at + KEPT_IN_MEMORY_S:
                 self._in_memory = None
             if self._promised:
                 await self._write_promised()
