@@ -55,6 +55,12 @@ def test_kafkas_election_is_unconditional_only_if_it_takes_the_best_replica():
     assert "With Kafka's controllers: kafka-leader" in explain({11: log({0: 200}), 12: log({0: 200})})
 
 
+def test_an_emptied_log_with_a_later_epoch_is_not_passed_over_in_silence():
+    text = explain({11: log({0: 600}), 12: log({1: 200}, start=200)})
+    assert "Epoch and length disagree: broker 12 has the later epoch, but no records left" in text
+    assert "disagree" not in explain({11: log({1: 600}), 12: log({1: 200}, start=200)})
+
+
 def test_any_timestamp_can_be_shown():
     text = explain({11: log({0: 1}, newest_ms=2**63 - 1), 12: log({0: 1}, newest_ms=1000)})
     assert f"is {2**63 - 1}." in text

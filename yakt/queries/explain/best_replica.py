@@ -88,6 +88,12 @@ def _costs(logs: Mapping[int, ReplicaLog], best: int) -> Iterator[Finding]:
     """What the other replicas lose if the best one leads, and what the opposite choice loses where it is tempting."""
     chosen = logs[best]
     for member, log in logs.items():
+        if log.is_empty and log.end_offset and log.epoch > chosen.epoch:
+            yield Finding(
+                f"Epoch and length disagree: broker {member} has the later epoch, but no records left. If broker "
+                f"{best} leads, consumers can get records that were deleted or never committed. If broker {member} "
+                f"leads, the partition is empty and continues at offset {log.end_offset}."
+            )
         if member == best or log.is_empty:
             continue
         if log.end_offset > chosen.end_offset:
