@@ -1,0 +1,92 @@
+"""Real brokers pass the config `yakt.demoted` on to the controller, and keep it in their snapshots."""
+
+import json
+import shutil
+
+import pytest
+
+from tests.kafka.lab.cluster import running_cluster
+from tests.kafka.lab.hanging_disk import HangingDisk, skip_unless_disks_can_hang
+from tests.kafka.lab.records import Records
+from tests.kafka.lab.releases import BEFORE_RELEASE, EACH_BROKER, NEWEST
+from tests.kafka.real.polling import wait_until
+from tests.kafka.real.restoring import NODES, restore
+from yakt import cli
+from yakt.logfiles.state import load_image
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+
+
+@pytest.mark.parametrize(("broker_id", "version"), EACH_BROKER)
+def test_kafka_configs_demotes_and_promotes_a_broker(cluster, broker_id, version):
+    topic = f"demoted-{broker_id}"
+    other = 12 if broker_id == 11 else 11
+    records = Records(cluster)
+    cluster.ask(f"TOPIC CREATE {topic} assignment=[[{broker_id},{other}]]")
+    records.produce(topic)
+    # The tool sends a broker's configs to that broker, which validates and forwards them.
+    alter = ("configs", "--alter", "--broker", str(broker_id))
+    try:
+        cluster.tool(*alter, "--add-config", "yakt.demoted=true", version=version)
+        records.wait_for_leader(topic, other)
+        assert cluster.ask(f"BROKER SHOW {broker_id}").rows[0].pairs["demoted"]
+        records.produce(topic)
+        # A broker hides the value of every config that it does not know.
+        cluster.tool_until("yakt.demoted=null", "configs", "--describe", "--broker", str(broker_id), version=version)
+
+        cluster.tool(*alter, "--delete-config", "yakt.demoted", version=version)
+        assert not cluster.ask(f"BROKER SHOW {broker_id}").rows[0].pairs.get("demoted")
+        cluster.ask(f"PARTITION ELECT broker={broker_id}")
+        records.wait_for_leader(topic, broker_id)
+        assert records.read(topic) == records.acknowledged[topic]
+    finally:
+        cluster.ask(f"BROKER PROMOTE {broker_id}")
+        cluster.ask(f"TOPIC DELETE {topic}")
+
+
+@BEFORE_RELEASE
+def test_a_demotion_survives_a_restore_from_a_brokers_snapshot_and_log(kafka_tools, tmp_path, capsys):
+    skip_unless_disks_can_hang()
+    with running_cluster([NEWEST] * 2, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+        broker = cluster.broker(12)
+        broker.more = {**broker.more, "metadata.log.max.snapshot.interval.ms": "1000"}
+        disk = HangingDisk(cluster.broker(11))
+        cluster.start(11, 12)
+        records = Records(cluster)
+        cluster.ask("TOPIC CREATE orders assignment=[[11,12]]")
+        records.produce("orders")
+        disk.hang()  # The broker's sign is in the log, but Kafka leaves it out of its snapshots.
+        wait_until(lambda: cluster.ask("BROKER SHOW 11").rows[0].pairs.get("signs"))
+        demoted = cluster.ask("BROKER DEMOTE 11").pairs["offset"]
+
+        def snapshots_after(offset, directory=broker.data[0]):
+            return sorted(
+                one for one in directory.glob("__cluster_metadata-0/*.checkpoint") if int(one.name[:20]) > offset
+            )
+
+        wait_until(lambda: snapshots_after(demoted))
+        changed = cluster.ask("CONFIG SET topic/orders retention.ms=777000").pairs["offset"]
+        wait_until(lambda: (load_image(broker.data[0]).hash_agreed_offset or 0) > changed)
+        for node_id in NODES:
+            cluster.kill(node_id)
+        disk.heal()
+        cluster.pause(12)
+        source = shutil.copytree(broker.data[0], tmp_path / "source")
+        snapshot, *later_snapshots = snapshots_after(demoted, source)
+        for later in later_snapshots:
+            later.unlink()
+
+        assert cli.main(["log", "--verify", str(source)]) == 0, capsys.readouterr()
+        for path in (shutil.copy(snapshot, tmp_path), source):
+            capsys.readouterr()
+            assert cli.main(["open", str(path), "broker", "show", "11", "--json"]) == 0
+            assert json.loads(capsys.readouterr().out.splitlines()[0])["demoted"]
+        restore(cluster, [str(source)], tmp_path)
+        cluster.start(12)
+        [row] = cluster.wait("BROKER SHOW 11", lambda rows: not rows[0]["fenced"])
+        assert row["demoted"]
+        cluster.ask("TOPIC CREATE later assignment=[[11,12]]")
+        records.wait_for_leader("orders", 12)
+        records.produce("orders", "later")
+        assert cluster.ask("TOPIC SHOW later").rows[0].pairs["leader"] == 12
+        assert {topic: records.read(topic) for topic in ("orders", "later")} == records.acknowledged
