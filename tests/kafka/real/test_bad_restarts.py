@@ -151,7 +151,9 @@ def test_a_broker_that_returns_without_a_disk_stops_the_roll(tls_cluster, rolls)
 def test_the_steps_of_the_manual_repair_a_cluster_whose_certificates_are_all_bad(tls_cluster, rolls):
     cluster, options = tls_cluster, ["--only", "brokers", "--except", "orders"]
     for one in BROKERS:
-        restart_with(cluster, WRONG)(one)
+        cluster.terminate(one)
+        cluster.broker(one).more["ssl.keystore.location"] = str(rolls.directory / WRONG)
+    cluster.start(*BROKERS)  # Only the broker that stopped last is in sync.
     cluster.wait("PARTITION LIST topic=orders", lambda rows: all(row["leader"] == 13 for row in rows))
     for one in 11, 12:
         rolls.start(*options)
