@@ -13,6 +13,7 @@ from rich.console import Console
 from yakt import cli
 from yakt.client.command_words import read_command
 from yakt.client.dialect import Dialect
+from yakt.client.output import wrap_line
 from yakt.client.shell.render import Renderer
 from yakt.client.translation import translate_line
 from yakt.errors import RefusedError
@@ -125,3 +126,10 @@ def test_no_message_of_a_node_keeps_a_command_in_the_syntax_of_the_protocol():
         shown = NODE.finding(re.sub(r" 1=", " a.b=", text))
         assert "--server" in shown
         assert not names.search(shown)
+
+
+@pytest.mark.parametrize("label", ["tools", "controllers", "controllers, only while broker 11 is fenced"])
+def test_a_command_of_kafka_has_the_brokers_address_and_stays_in_one_line(label):
+    advice = f"With Kafka's {label}: kafka-leader-election.sh --bootstrap-server BROKER --topic t --partition 0"
+    shown = wrap_line(Dialect(options={"--bootstrap-server": "b:1"}).finding(advice), 40)
+    assert shown == advice.replace("BROKER", "b:1")

@@ -68,7 +68,7 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
         label, colon, rest = text.partition(": ")
         if label == "Type":
             return label + colon + self.command(rest)
-        if label == "With Kafka's tools" and self._asks_brokers:
+        if label.startswith("With Kafka's ") and self._asks_brokers:
             broker = shlex.quote(self.options["--bootstrap-server"])
             return text.replace(_SOME_BROKER, f"--bootstrap-server {broker}")
         return self.sentence(text)

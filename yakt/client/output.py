@@ -77,7 +77,7 @@ def wrap_line(text: str, width: int) -> str:
     """Break a line of help or of an explanation between words. Its continuation is indented, to the second column if
     the line has two. A command that is offered for pasting stays in one line.
     """
-    if len(text) <= width or text.lstrip().startswith(("Type: ", "e.g. ", "With Kafka's tools: ")):
+    if len(text) <= width or text.lstrip().startswith(("Type: ", "e.g. ", "With Kafka's ")):
         return text
     import textwrap
 
