@@ -34,8 +34,9 @@ def test_a_cell_is_measured_with_tls(tmp_path: Path) -> None:
 @pytest.mark.external
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
-def test_the_scenarios_are_played(tmp_path: Path) -> None:
-    measured = run(tmp_path, "--scenarios", "--brokers", "6", "--partitions", "100")["yakt"]
+def test_the_scenarios_are_played(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    measured = run(tmp_path, "--scenarios", "--demote", "--brokers", "6", "--partitions", "100")["yakt"]
+    assert "signs of degraded brokers: none; demoted: none" in capsys.readouterr().out
     assert list(measured) == ["all start at once", "rolling restart", "a rack fails", "leader is killed"]
     assert measured["a rack fails"]["records"] >= 100  # each partition loses a replica that was in sync
     assert measured["leader is killed"]["elections"] >= 1

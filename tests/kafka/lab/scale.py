@@ -122,10 +122,11 @@ class GrowingCluster:
 
     async def demote(self) -> None:
         """Demote a broker that was never fenced or demoted. Only YAKt can, at the active controller's line port."""
-        broker_id = max(self.epochs)
+        # Replicas are placed on neighbouring brokers, so the broker must not be next to a fenced or demoted one.
+        broker_id = next(one for one in BROKERS[1::REPLICATION] if one in self.epochs)
         async with open_client(str(self.voters[self.worker.ports[0]].line_address)) as client:
             answer = await client.ask_line(f"BROKER DEMOTE {broker_id}", timeout=PATIENCE_S)
-        assert answer.pairs["moved"], answer
+        assert answer.pairs["moved"] > answer.pairs["staying"] == 0, answer
         del self.epochs[broker_id]
 
     async def delete(self) -> None:
