@@ -45,12 +45,14 @@ class SharedVolumes:
     the figures of two directories, and the free space of two disks is equal at the moment when one overtakes the other.
     So each pair of directories has a score, which a verdict raises or lowers by one.
 
-    Unlike a plan, `apply` counts a doubtful pair as one volume, because the other mistake fills a disk. That costs
-    little: the first copy to one of two disks shows them to be separate.
+    The change of equal figures tells more than they do alone: on one volume, the free space of each directory falls by
+    the growth of both. Until then, a doubtful pair delays the start of a move, but is no reason to cancel one.
     """
 
     def __init__(self) -> None:
         self._scores: dict[_Pair, int] = {}
+        self._baselines: dict[_Pair, tuple[int, int]] = {}
+        """The bytes of both directories' logs, and the free bytes, from which a change is measured."""
 
     @property
     def is_settled(self) -> bool:
@@ -59,16 +61,32 @@ class SharedVolumes:
 
     def measure(self, directories: Sequence[LogDir], *, has_all_sizes: bool) -> None:
         """Take in a measurement. Without the sizes of all replicas, it can only show that disks are separate."""
-        totals = {one.path: one.total_bytes for one in directories}
+        by_path = {one.path: one for one in directories}
         earlier, self._scores = self._scores, {}
         for pair, verdict in _verdicts(directories).items():
-            if len({totals[path] for path in pair}) == 1:
+            first, second = (by_path[path] for path in pair)
+            if first.total_bytes == second.total_bytes:
+                if verdict is not False and has_all_sizes:
+                    verdict = self._verdict_of_change(pair, first, second, verdict)
                 vote = -1 if verdict is False else int(bool(verdict) and has_all_sizes)
                 self._scores[pair] = max(-_SETTLED, min(earlier.get(pair, 0) + vote, _SETTLED))
 
-    def group(self, directories: Sequence[LogDir]) -> list[list[LogDir]]:
-        """The directories of the last measurement, grouped by the volume that they may share."""
-        return _grouped(directories, [pair for pair, score in self._scores.items() if score > _APART])
+    def group(self, directories: Sequence[LogDir], *, joins_doubtful: bool = True) -> list[list[LogDir]]:
+        """The directories of the last measurement, grouped by volume."""
+        threshold = _APART if joins_doubtful else 0
+        return _grouped(directories, [pair for pair, score in self._scores.items() if score > threshold])
+
+    def _verdict_of_change(self, pair: _Pair, first: LogDir, second: LogDir, verdict: bool | None) -> bool | None:
+        """What the change of the figures shows. Until they have changed enough, `verdict` stands."""
+        logs = sum(first.sizes.values()) + sum(second.sizes.values())
+        free = max(first.usable_bytes or 0, second.usable_bytes or 0)
+        logs_before, free_before = self._baselines.setdefault(pair, (logs, free))
+        growth = logs - logs_before
+        if 0 <= growth <= 4 * _DRIFT * (first.total_bytes or 0):
+            return verdict
+        self._baselines[pair] = logs, free
+        # Each of two disks would have lost half of the growth, and one volume all of it.
+        return verdict if growth < 0 else free_before - free > 0.75 * growth
 
 
 def as_one_directory(volume: Sequence[LogDir]) -> LogDir:

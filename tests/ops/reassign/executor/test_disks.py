@@ -86,6 +86,15 @@ async def test_a_volume_is_recognized_although_its_first_figures_were_misleading
     assert len((await apply_for(8, kafka, path)).of("skipped")) == 1
 
 
+async def test_a_resumed_run_cancels_nothing_on_equal_disks_that_look_like_one_volume(kafka, path):
+    for disk in kafka.mount(2, 100 * K, 100 * K):
+        disk.other = 30 * K
+    move_to_broker_2(kafka, path, 50 * K, 50 * K)
+    for topic in "t0", "t1":
+        kafka.begin_move((topic, 0), (2, 1))
+    assert (await apply(kafka, path)).status == 0
+
+
 async def test_running_copies_to_one_directory_are_added_up(kafka, path, nursery):
     [disk] = kafka.mount(2, 100 * K)
     kafka.speed = 12 * K

@@ -141,8 +141,8 @@ class Disks:
             for broker in copying_brokers(entry, seen):
                 by_disk[broker, self._copies[broker].get(name_of(entry))].append(entry)
         found = {}
-        for broker, volumes in self._volumes.items():
-            for volume in volumes:
+        for broker, directories in self.directories.items():
+            for volume in self._sharing[broker].group(directories, joins_doubtful=False):
                 copies = [(entry, one) for one in volume for entry in by_disk[broker, one.path]]
                 # The copies that are nearest to their end keep the room.
                 copies.sort(key=lambda copy: self._need(name_of(copy[0]), copy[1]))
