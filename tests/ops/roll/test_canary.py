@@ -85,6 +85,7 @@ async def test_a_lost_partition_can_be_accepted_but_not_overlooked_by_a_repeated
     await kafka.roll(kill_after_s=1, except_unavoidable=True)
     kafka.path.write_text(kafka.path.read_text().replace('"restarted"', '"started"'))
     reason = await kafka.roll(except_unavoidable=True)
+    assert await kafka.roll(except_unavoidable=True, skip=frozenset([11])) == reason
     assert ("orders:6" in reason, reason.endswith("--except orders")) == (True, True)
     assert await kafka.roll(except_topics=("orders",)) == "finished"
     assert "orders:6" in capsys.readouterr().err
@@ -119,3 +120,13 @@ async def test_a_follower_that_catches_up_after_its_restart_is_not_blamed_on_its
 async def test_a_canary_does_not_pass_while_the_controller_puts_off_the_shrinking_of_its_isr(kafka, shrink_s, reason):
     kafka.change, kafka.shrink_s = "cannot lead", shrink_s
     assert (reason in await kafka.roll(), kafka.restarted) == (True, [11])
+
+
+async def test_a_canary_that_one_slow_follower_has_left_alone_neither_stops_the_roll_nor_passes(kafka, nursery):
+    def fall_behind():
+        kafka.down_until[12], kafka.catch_up_s, pair.isr = trio.current_time(), 60, (11,)
+
+    kafka.partitions = [pair := Partition((11, 12), 11, (11, 12)), *kafka.partitions]
+    later(nursery, 10, fall_behind)
+    assert await kafka.roll(only=frozenset([11, 14]), timeout_s=100, except_unavoidable=True) == "finished"
+    assert kafka.canaries == [[11], [14]]

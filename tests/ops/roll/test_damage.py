@@ -1,6 +1,7 @@
 """What is blamed on a restarted broker, and what is not."""
 
 import pytest
+from msgspec.structs import replace
 
 from tests.ops.brokers.descriptions import described
 from yakt.kafka.messages.topics import OngoingPartitionReassignment
@@ -31,6 +32,12 @@ def test_a_restarted_leader_is_blamed_unless_its_followers_have_reasons_of_their
     assert bool(Replication(description, ()).why_unfollowed([11], ())) == is_blamed
     assert Replication(description, ()).why_unfollowed([11], catching_up=[12, 13]) is None
     assert Replication(description, ["orders"]).why_unfollowed([11], ()) is None
+
+
+def test_the_lost_follower_does_not_clear_its_leader_by_staying_in_another_isr():
+    description = described([[11, 12]], behind=[12])
+    idle = replace(described([[11, 12]]).topics[0], name="idle")
+    assert Replication(replace(description, topics=[*description.topics, idle]), ()).why_unfollowed([11], ())
 
 
 def test_two_broken_leaders_do_not_clear_each_other():

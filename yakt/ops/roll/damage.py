@@ -61,6 +61,13 @@ class Replication:
                 found.setdefault(state.leader_id, set()).add(name)
         return found
 
+    def is_alone_somewhere(self, leader: int) -> bool:
+        """Whether a leader has lost all live followers of a partition, whoever is to blame."""
+        return any(
+            behind and state.isr_nodes == (leader,) and name[0] not in self._excepted
+            for name, state, behind in self._short
+        )
+
     def fully_replicated(self, names: set[PartitionName]) -> set[PartitionName]:
         """Those of these online partitions whose replicas are all in sync."""
         return names.difference(one.name for one in self._short)
@@ -93,13 +100,14 @@ class Replication:
         """Whether the only follower that a leader has lost is itself to blame.
 
         With two replicas, one slow follower is enough to leave a leader alone. The leader is cleared if it has a
-        follower in another partition, or if the follower also lags behind a leader that is above suspicion.
+        different follower elsewhere, or if the follower also lags behind a leader that is above suspicion.
         """
         lags_elsewhere = any(
             follower in behind and (state.leader_id not in restarted or len(state.isr_nodes) > 1)
             for _, state, behind in self._short
         )
-        return lags_elsewhere or bool(self.followed([leader]))
+        kept = {one for _, state in self._partitions() if state.leader_id == leader for one in state.isr_nodes}
+        return lags_elsewhere or bool(kept - {leader, follower})
 
     # --- offline partitions
 

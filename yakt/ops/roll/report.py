@@ -5,7 +5,9 @@ from collections.abc import Sequence
 
 import trio
 
+from yakt.client.output import complain
 from yakt.metadata.answers import Pairs, Row
+from yakt.metadata.printable import printable
 from yakt.ops.brokers.terminal import Terminal
 from yakt.ops.roll.rounds import Server
 from yakt.queries.in_words import brokers, numbers
@@ -22,6 +24,7 @@ class Report(Terminal):
         self.total: int | None = None
         self.shows_bar = True
         """False while restart commands run, whose output would be mixed with the bar."""
+        self._warnings: set[str] = set()
         self._reason: str | None = None
         self._since = time.monotonic()
 
@@ -55,6 +58,12 @@ class Report(Terminal):
             text += f"; preferred leader elections: {elected}" + (f", and {unelected} failed" if unelected else "")
         pairs: Pairs = {"id": server.id, "elected": elected, "unelected": unelected}
         self._print("restarted", pairs, f"{text} ({self.done} of {self.total} done)")
+
+    def warn_once(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            self.clear()
+            complain(f"yakt: warning: {printable(text)}")
 
     def stopped(self, reason: str) -> None:
         self._print("stopped", {"reason": reason}, f"Stopped: {reason}")

@@ -170,7 +170,7 @@ class Roll:
         """Restart the next servers, if that is safe now."""
         check = await self._check()
         checked_at = _idle_clock()
-        self._require_undamaged(check)
+        await self._require_undamaged(check)
         _require_no(self._why_unsettled(check))
         servers = check.next_round(self._pending, self._file.having("started"))
         if not servers:
@@ -276,7 +276,7 @@ class Roll:
                     await watcher.connect()
                 _require_no(None if watcher.is_reachable else f"{server} is down")
         check = await self._check()
-        self._require_undamaged(check)
+        await self._require_undamaged(check)
         _require_no(check.why_not_back(ids))
         if voters := [one for one in ids if check.servers[one].role != "broker"]:
             assert check.description.quorum is not None
@@ -294,15 +294,17 @@ class Roll:
         unfollowed = replication.why_unfollowed(touched, catching_up=file.having("started", "restarted"))
         return unfollowed or replication.why_offline({one: file.before[one].offline for one in touched})
 
-    def _require_undamaged(self, check: Check) -> None:
+    async def _require_undamaged(self, check: Check) -> None:
         _require_no(next((doubt.text for doubt in check.description.doubts if doubt.broker is None), None))
         if reason := self._why_damaged(check):
             self._file.change(self._file.having("restarted", "done"), canary="void")
             raise _NotYetError(reason)
+        for one in sorted(self._file.having("started", "restarted") & self._rules.skip):
+            await self._require_records(check, one)
 
     async def _see_undamaged(self) -> Check:
         check = await self._check()
-        self._require_undamaged(check)
+        await self._require_undamaged(check)
         return check
 
     async def _require_records(self, check: Check, broker_id: int) -> None:
@@ -313,10 +315,12 @@ class Roll:
         if names := [name for name in lost if name[0] not in self._rules.except_topics]:
             raise StoppedError(f"{text}: {some_partitions(names)}. {advice_for_disks(names)}")
         if lost:
-            complain(printable(f"yakt: warning: {text}: {some_partitions(lost)}"))
-        if offline := sorted(set(check.replication.offline_on(broker_id)).difference(before.offline)):
-            text = f"broker {broker_id} is back, but has offline partitions: {some_partitions(offline)}"
-            complain(printable(f"yakt: warning: {text}"))
+            self._report.warn_once(f"{text}: {some_partitions(lost)}")
+        offline = sorted(set(check.replication.offline_on(broker_id)).difference(before.offline))
+        if offline and broker_id not in self._rules.skip:
+            self._report.warn_once(
+                f"broker {broker_id} is back, but has offline partitions: {some_partitions(offline)}"
+            )
 
     # --- the canary
 
@@ -352,7 +356,9 @@ class Roll:
                     raise _NotYetError(f"{self._server(one)} has stopped leading its followers while it was watched")
         for one, partitions in led.items():
             await self._require_commits(check, one, partitions)
-        self._file.change(led, canary="passed")
+        # One slow follower stops nothing, but it leaves a doubt, so the next broker is watched too.
+        is_doubtful = any(map(check.replication.is_alone_somewhere, led))
+        self._file.change(led, canary="void" if is_doubtful else "passed")
 
     async def _require_commits(self, check: Check, leader: int, partitions: set[PartitionName]) -> None:
         """A full ISR alone proves nothing, because a controller that demotes brokers can put off its shrinking.
