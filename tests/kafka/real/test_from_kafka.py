@@ -5,7 +5,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import attrs
 import pytest
 import trio
 
@@ -22,6 +21,7 @@ from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS, PREFIXED, TOPIC_TYPE
+from yakt.ops.setup import kafka_properties
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 CLUSTER_ID = "2RzU5CPhSIOjfQU-PhU-1w"
@@ -133,13 +133,14 @@ async def test_the_same_requests_get_the_same_answers_after_the_move(
                 while len((await ask(port, "admin", apis.DESCRIBE_ACLS, ALL_ACLS)).resources) < len(ACLS):  # noqa: ASYNC110
                     await trio.sleep(0.1)
             before = await answers(port, broker_port, "before")
+            monkeypatch.setattr(kafka_properties, "PEER_PORT", free.peer.listen.port)
+            monkeypatch.setattr(kafka_properties, "LINE_PORT", free.line.listen.port)
             assert cli.main(["example-config", "--from-kafka", "controller.properties", "moved"]) == 0
+            assert cli.main(["check-config", "moved/node1.toml", "--from-kafka", "controller.properties"]) == 0
             await processes.stop([controller], HANGS_S, told.append)
             await controller.wait_until("down")
 
             config = load_config(Path("moved/node1.toml"))
-            anywhere = {name: attrs.evolve(getattr(free, name), tls=True) for name in ("peer", "line")}
-            config = attrs.evolve(config, cluster=attrs.evolve(config.cluster, voters=free.cluster.voters), **anywhere)
             async with open_cluster([config], tmp_path, told.append) as nodes:
                 nodes.start(config.node.id)
                 await nodes.wait_serving()
