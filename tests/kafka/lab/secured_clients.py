@@ -65,16 +65,25 @@ class Tenants:
             "log_level": 0,
         }
 
+    def _admin(self):
+        """A client that knows the brokers. One that has just started may list none, and librdkafka would then wait."""
+        client = admin.AdminClient(self._login("admin"))
+        deadline = time.monotonic() + HANGS_S
+        while len(client.list_topics(timeout=HANGS_S).brokers) < self._replication:
+            assert time.monotonic() < deadline
+            time.sleep(0.1)
+        return client
+
     def set_password(self, user):
         """Give a user a SCRAM credential."""
-        client = admin.AdminClient(self._login("admin"))
+        client = self._admin()
         info = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_256, 4096)
         credential = admin.UserScramCredentialUpsertion(user, info, self._login(user)["sasl.password"].encode())
         client.alter_user_scram_credentials([credential])[user].result()
 
     def add(self, name):
         """Create a tenant. Its password comes last, so a broker that accepts its login also has its topic and ACLs."""
-        client = admin.AdminClient(self._login("admin"))
+        client = self._admin()
         client.create_topics([admin.NewTopic(name, len(PARTITIONS), self._replication)])[name].result()
         acls = [
             admin.AclBinding(kind, name, "LITERAL", f"User:{name}", "*", "ALL", "ALLOW") for kind in ("TOPIC", "GROUP")

@@ -51,10 +51,11 @@ def test_a_node_with_the_id_of_a_broker_gets_a_warning(tmp_path, capsys):
 
 
 async def test_combined_servers_that_still_run_are_restored_only_as_another_cluster(tmp_path, nursery, capsys):
-    serve = ScriptedController([(1, ""), (1, "a")], 2).serve
-    [listener] = await nursery.start(partial(trio.serve_tcp, serve, 0, host="127.0.0.1"))
+    kafka = ScriptedController([(1, ""), (1, "a")], 2)
+    [listener] = await nursery.start(partial(trio.serve_tcp, kafka.serve, 0, host="127.0.0.1"))
     restore = partial(restore_node, tmp_path, 3001, controller(1, listener.socket.getsockname()[1]), broker(1))
     assert await trio.to_thread.run_sync(restore) is None
+    assert {name for name, _ in kafka.requests if "Fetch" in name} == {"Fetch"}
     assert "Stop all servers" in capsys.readouterr().err
     assert await trio.to_thread.run_sync(partial(restore, cluster="trial")) is not None
 

@@ -87,7 +87,7 @@ def check_combined_servers(backup: Backup, cluster_id: str) -> None:
     """
     addresses = list(dict.fromkeys(_addresses_in(backup).values()))
     settings = ClientSettings(client_id="yakt-restore", silence_s=ANSWER_S)
-    found = trio.run(_ask_all, addresses, settings, cluster_id, backup.snapshot_id)
+    found = trio.run(_ask_all, addresses, settings, cluster_id, None)
     for address, one in found.items():
         if isinstance(one, Answered) and one.leader_id is not None:
             raise RefusedError(
@@ -143,7 +143,7 @@ def _addresses_in(backup: Backup) -> dict[int, Address]:
 
 
 async def _ask_all(
-    addresses: Sequence[Address], settings: ClientSettings, cluster_id: str, restored: OffsetAndEpoch
+    addresses: Sequence[Address], settings: ClientSettings, cluster_id: str, restored: OffsetAndEpoch | None
 ) -> dict[Address, Answered | Silent | NotReached | None]:
     """What runs at each address. None: nothing listens there, or a controller of another cluster does."""
     found: dict[Address, Answered | Silent | NotReached | None] = dict.fromkeys(addresses)
@@ -172,7 +172,7 @@ async def _ask_all(
     return found
 
 
-async def _look(connection: Connection, cluster_id: str, restored: OffsetAndEpoch) -> Answered:
+async def _look(connection: Connection, cluster_id: str, restored: OffsetAndEpoch | None) -> Answered:
     """Ask until the controller names a leader, or for as long as an election takes."""
     until = trio.current_time() + ELECTION_S
     while True:
@@ -181,9 +181,10 @@ async def _look(connection: Connection, cluster_id: str, restored: OffsetAndEpoc
         if VOTE_KEY not in connection.offered_keys:
             return Answered(None, epoch, takes_votes=False)
         if leader_id >= 0:
+            if restored is None or epoch < restored.epoch:  # Kafka logs an error if it is asked for a missing snapshot.
+                return Answered(leader_id, epoch)
             leader = requests.KafkaLeader(connection, cluster_id, NodeId(leader_id), Epoch(epoch))
-            is_later = epoch >= restored.epoch
-            return Answered(leader_id, epoch, is_later and await leader.fetch_snapshot(restored, 0, 1) is not None)
+            return Answered(leader_id, epoch, await leader.fetch_snapshot(restored, 0, 1) is not None)
         if trio.current_time() >= until:
             return Answered(None, epoch)
         await trio.sleep(ASK_AGAIN_S)
