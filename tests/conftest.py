@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import sys
 import tarfile
 from collections.abc import Awaitable, Callable, Generator, Iterator
@@ -25,6 +26,10 @@ pytest.register_assert_rewrite("tests.support")
 for name in ("SERVER", "USER", "PASSWORD", "CA", "CERT", "KEY", "RAW", "NODE_ID"):
     os.environ.pop(f"YAKT_{name}", None)
 os.environ.pop("KAFKA_OPTS", None)
+
+# A script's background job ignores Ctrl-C. The commands that tests interrupt would inherit that.
+if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Many tests start nodes. Without compiled modules each would take a second longer.
 if os.environ.pop("PYTHONDONTWRITEBYTECODE", None):

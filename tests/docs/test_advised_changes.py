@@ -1,6 +1,7 @@
 """Advice of HEALTH and of alerts that changes the voters or deletes files is followed, and the metadata survives."""
 
 import re
+from pathlib import Path
 
 import attrs
 import pytest
@@ -93,7 +94,9 @@ async def test_a_node_with_slow_syncs_then_a_second_restore_then_a_full_disk(tmp
         await ok(node, "SNAPSHOT CREATE timeout=60000")
         set_fault(node, "free", 150_000)
         assert "lower retention_bytes" in await reason_with(node, "disk_nearly_full")
-        names = re.findall(r"`(yakt\.[^`]+)`", re.search(r"\| `disk_full` .*", PAGE)[0])
+        linked = re.search(r"\| `disk_full` .*\[the leftovers\]\(([\w.]+)#", PAGE)[1]
+        deletable = re.search(r"You may delete .*", (Path(__file__).parents[2] / "docs" / linked).read_text("utf-8"))[0]
+        names = re.findall(r"`(yakt\.[^`]+)`", deletable)
         spare = {path for name in names for path in data.glob(name.replace("…", "*"))}
         assert spare
         for path in spare:
