@@ -55,6 +55,7 @@ class Audit:
 class DegradableCluster:
     """What `degradable_cluster` yields. Every wait raises TooSlowError at its limit."""
 
+    directory: Path
     load: LoadedCluster
     client: Client | None
     """None with Kafka's controllers."""
@@ -64,9 +65,9 @@ class DegradableCluster:
     async def rows(self, line: str) -> list[dict]:
         return [row.pairs for row in (await ask(self.client, line)).rows]
 
-    async def wait(self, line: str, holds: Callable[[list[dict]], object]) -> list[dict]:
+    async def wait(self, line: str, holds: Callable[[list[dict]], object], limit_s: float = STEP_S) -> list[dict]:
         """Poll until `holds` is true for the rows of the answer. Signs are not records, so no watch reports them."""
-        deadline = trio.current_time() + STEP_S
+        deadline = trio.current_time() + limit_s
         while not holds(rows := await self.rows(line)):
             if trio.current_time() > deadline:
                 raise trio.TooSlowError(f"{line}: still {rows}")
@@ -127,6 +128,6 @@ async def degradable_cluster(setup: Setup, directory: Path) -> AsyncIterator[Deg
         if not setup.is_kafka:
             servers = ",".join(str(node.line_address) for node in load.servers.nodes.values())
             client = await stack.enter_async_context(open_client(servers, name="degraded"))
-        cluster = DegradableCluster(load, client, brokers, acks_1)
+        cluster = DegradableCluster(directory, load, client, brokers, acks_1)
         await cluster.heal()
         yield cluster
