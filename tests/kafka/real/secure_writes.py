@@ -16,6 +16,7 @@ def add_users(cluster):
     for user, password in PASSWORDS.items():
         cluster.ask(f'SCRAM SET {user} password="{password}" mechanism={MECHANISM}')
     cluster.ask("ACL ADD cluster/ principal=User:broker operation=CLUSTER_ACTION")
+    cluster.ask("ACL ADD topic/__ principal=User:broker operation=CREATE pattern=PREFIXED")
     cluster.ask("ACL ADD topic/orders principal=User:alice operation=ALL")
     cluster.ask("ACL ADD group/nobody principal=User:alice operation=READ")
 

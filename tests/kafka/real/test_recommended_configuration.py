@@ -68,7 +68,8 @@ def test_no_record_is_lost_in_a_roll_and_with_a_hung_disk(kafka_tools, tmp_path,
             disk.heal()
             cluster.wait("PARTITION LIST under-replicated=true", lambda rows: not rows)
 
-        assert admin.run("console-consumer", "--topic", "orders", "--from-beginning", "--max-messages", "1").status == 0
+        consumed = admin.run("console-consumer", "--topic", "orders", "--from-beginning", "--max-messages", "1")
+        assert "alice" in consumed.out, consumed.err
         with pytest.raises(RefusedError, match="cannot be deleted"):
             cluster.ask("TOPIC DELETE __consumer_offsets")
         processes.kill_all(cluster.processes.brokers.values())
