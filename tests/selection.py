@@ -1,7 +1,7 @@
-"""Which tests a run includes, how they are shared between two workers, and what may be skipped in CI.
+"""Which tests a run includes, how they are shared between workers, and what may be skipped in CI.
 
 A run is one of three kinds. Tests that are named, by path, `-k`, `-m` or `--last-failed`, run one after the other.
-`--all` runs every test on two workers. Otherwise the run is the quick one: two workers, and no test that is marked
+`--all` runs every test on three workers. Otherwise the run is the quick one: two workers, and no test that is marked
 `slow` or `external`.
 """
 
@@ -13,11 +13,16 @@ import pytest
 
 IS_CI = os.environ.get("CI") == "true"
 WORKERS = 2
+WORKERS_FOR_ALL = 3
+"""Slow tests often wait for a timeout, so two workers would leave two cores partly idle."""
 _EXTERNAL_FIXTURES = frozenset({"browser", "kafka_tools"})
 _LACKS_OPENSSL = shutil.which("openssl") is None
 _NO_OPENSSL = ("needs the program openssl", "No such file or directory: 'openssl'")
-_SHARING = ("tests/kafka/real/", "tests/lab/broker/both/", "tests/http/")
+_SHARING = ("tests/lab/broker/both/", "tests/http/")
 """The tests in each of these directories share a cluster."""
+_REAL = "tests/kafka/real/"
+_REAL_HALVES = (_REAL, f"{_REAL}test_p")
+"""These tests share a cluster too, but take too long for one worker. Each half begins at one of these names."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -34,7 +39,7 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, int, int]:
         option.markexpr = "not slow and not external"
     may_have_workers = hasattr(option, "numprocesses") and not hasattr(config, "workerinput") and not option.usepdb
     if (option.all or not is_named) and may_have_workers and option.numprocesses is None:
-        option.numprocesses = WORKERS
+        option.numprocesses = WORKERS_FOR_ALL if option.all else WORKERS
         option.dist = "loadfile"
     return (yield)
 
@@ -46,7 +51,15 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> object:
 
     class Scheduling(LoadFileScheduling):
         def _split_scope(self, nodeid: str) -> str:
+            if nodeid.startswith(_REAL):
+                return max(start for start in _REAL_HALVES if start <= nodeid)
             return next(filter(nodeid.startswith, _SHARING), None) or super()._split_scope(nodeid)
+
+        def _assign_work_unit(self, node: object) -> None:
+            """Start the longest units first, so that no worker is left alone with one at the end."""
+            for half in self.workqueue.keys() & _REAL_HALVES:
+                self.workqueue.move_to_end(half, last=False)
+            super()._assign_work_unit(node)
 
     return Scheduling(config, log) if config.option.dist == "loadfile" else None
 

@@ -71,5 +71,5 @@ def test_which_tests_run(
         if (name := re.search(r"::test_(\w+)", line)) and (outcome := re.search("PASSED|SKIPPED|ERROR", line))
     }
     assert seen == outcomes, done.stdout + done.stderr
-    assert ("2 workers" in done.stdout) == has_workers
+    assert (f"{3 if '--all' in arguments else 2} workers" in done.stdout) == has_workers
     assert done.returncode == ("ERROR" in outcomes.values())
