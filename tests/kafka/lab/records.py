@@ -2,6 +2,7 @@
 
 import time
 from collections import defaultdict
+from contextlib import suppress
 
 import confluent_kafka
 
@@ -40,7 +41,24 @@ class Records:
         )
         consumer.assign([confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)])
         values: list[bytes] = []
-        while (message := consumer.poll(WAIT_S)) is not None and message.error() is None:
-            values.append(message.value())
+        while (message := consumer.poll(WAIT_S)) is not None:
+            if message.error() is None:
+                values.append(message.value())
+            elif len(values) >= len(self.acknowledged.get(topic, ())) or not _is_false_end(consumer, message):
+                break
         consumer.close()
         return values
+
+
+def _is_false_end(consumer, event) -> bool:
+    """Whether a consumer has only reached the outdated high watermark of a new leader.
+
+    Until its followers have fetched, such a leader refuses ListOffsets (KIP-207). Under min ISR, it does so for good.
+    """
+    deadline = time.monotonic() + 20
+    while event.error().code() == confluent_kafka.KafkaError._PARTITION_EOF and time.monotonic() < deadline:
+        with suppress(confluent_kafka.KafkaException):
+            if offsets := consumer.get_watermark_offsets(confluent_kafka.TopicPartition(event.topic(), 0), timeout=5):
+                return event.offset() < offsets[1]
+        time.sleep(0.1)
+    return False
