@@ -30,6 +30,10 @@ CLEANING = {
     "log.retention.check.interval.ms": "200",
     "log.retention.ms": "-1",
 }
+ONLY_REAL = {
+    "group.consumer.assignment.interval.ms": "0",
+    "log.initial.task.delay.ms": "10000",  # Kafka's retention task fails if it begins before the log cleaner exists.
+}
 
 
 def _configure(config: Config) -> Config:
@@ -50,7 +54,7 @@ def stage(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
     tools, directory = request.getfixturevalue("kafka_tools"), tmp_path_factory.mktemp("real")
     with running_cluster([VERSION] * len(BROKERS), directory, tools, _configure, has_brokers_up=False) as real:
         for broker_id in BROKERS:
-            real.broker(broker_id).more = {**SETTINGS, **CLEANING, "group.consumer.assignment.interval.ms": "0"}
+            real.broker(broker_id).more = SETTINGS | CLEANING | ONLY_REAL
             real.broker(broker_id).log_dirs = 1
         real.start(*BROKERS)
         real.ask(
