@@ -7,11 +7,12 @@ from functools import partial
 import attrs
 import pytest
 import trio
-from confluent_kafka import Producer
+from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.kafka.lab.combined import CLUSTER_ID
 from tests.kafka.lab.releases import BEFORE_RELEASE, OLDEST, OLDEST_KRAFT
+from tests.kafka.real.polling import wait_until
 from tests.kafka.real.reassigning import WAIT_S
 from tests.ops.roll.rolls import Rolls
 from yakt.lab.dev import processes
@@ -81,10 +82,22 @@ async def running(version, directory, *, has_zookeeper):
             yield servers, nursery
         finally:
             processes.kill_all(servers.values())
+            for server in servers.values():
+                await server.wait_until("down")
+
+
+def knows_the_cluster(settings):
+    """With ZooKeeper, a broker serves before it has heard from the controller, and a client would keep that answer."""
+    try:
+        metadata = AdminClient(settings).list_topics(timeout=5)
+    except KafkaException:
+        return False
+    return len(metadata.brokers) == 2 and metadata.controller_id in metadata.brokers
 
 
 def create_topics(bootstrap):
     settings = {"bootstrap.servers": bootstrap, "log_level": 0}
+    wait_until(lambda: knows_the_cluster(settings))
     admin, producer = AdminClient(settings), Producer(settings)
     topics = [NewTopic("orders", 1, replica_assignment=[[12, 11]]), NewTopic("single", 1, replica_assignment=[[12]])]
     for name, future in admin.create_topics(topics).items():
