@@ -76,8 +76,10 @@ async def following(directory: Path, *words: str) -> AsyncIterator[Follower]:
 
 async def refusal(*words: str) -> str:
     """The one line with which a first start ends."""
+    defaults = zip(ANY_PORTS[::2], ANY_PORTS[1::2], strict=True)
+    ports = [word for flag, address in defaults if flag not in words for word in (flag, address)]
     with trio.fail_after(HANGS_S):
-        done = await trio.run_process(yakt_command("follow", *ANY_PORTS, *words), capture_stderr=True, check=False)
+        done = await trio.run_process(yakt_command("follow", *ports, *words), capture_stderr=True, check=False)
     said = done.stderr.decode()
     assert (done.returncode, said.count("\n")) == (1, 1), said
     print(said, end="")
