@@ -67,20 +67,27 @@ class Keyboard:
             return b""
 
 
+class _DistinctSignals(AsyncIterator[int]):
+    """Leaves out repeated signals. Unlike an async generator, it need not be closed by a reader that stops early."""
+
+    def __init__(self, signals: AsyncIterator[int]) -> None:
+        self._signals = signals
+        self._last = -math.inf
+
+    async def __anext__(self) -> int:
+        while True:
+            number = await anext(self._signals)
+            now = trio.current_time()
+            if now - self._last >= TWICE_S:
+                self._last = now
+                return number
+
+
 @contextlib.contextmanager
 def open_ending_signals() -> Iterator[AsyncIterator[int]]:
     """Receive ENDING_SIGNALS; those that follow another within TWICE_S are left out."""
-
-    async def distinct(signals: AsyncIterator[int]) -> AsyncIterator[int]:
-        last = -math.inf
-        async for number in signals:
-            now = trio.current_time()
-            if now - last >= TWICE_S:
-                last = now
-                yield number
-
     with trio.open_signal_receiver(*ENDING_SIGNALS) as signals:
-        yield distinct(signals)
+        yield _DistinctSignals(signals)
 
 
 def _decode(line: bytes) -> str:
