@@ -69,7 +69,7 @@ class Replication:
         )
 
     def fully_replicated(self, names: set[PartitionName]) -> set[PartitionName]:
-        """Those of these online partitions whose replicas are all in sync."""
+        """The partitions among `names`, which must be online, whose replicas are all in sync."""
         return names.difference(one.name for one in self._short)
 
     # --- a leader without followers

@@ -88,7 +88,7 @@ class Translation:
         self.voters: dict[int, Address] = {}
         """The listeners of Kafka's voters, by their ids."""
         self.nodes: dict[int, Address] = {}
-        """The same listeners, by the ids of the nodes that take them over."""
+        """The voters' controller listeners, by the ids of the nodes that take them over."""
         self.has_combined_voters = False
         """Whether the quorum has a combined server. All nodes then get new ids and directories: see `combined`."""
         self.property_count = len(properties)

@@ -50,7 +50,7 @@ class Disks:
         self._booked: Counter[tuple[int, str]] = Counter()
 
     def needing_all_sizes(self, entries: Iterable[Entry], asked: Iterable[int]) -> set[int]:
-        """Those of the `asked` brokers that must list all their replicas, to show which directories share a volume."""
+        """The `asked` brokers that must list all their replicas, to show which directories share a volume."""
         targets = {broker for entry in entries for broker in new_brokers(entry)}
         unsettled = {broker for broker in targets if not self._sharing[broker].is_settled}
         return {broker for broker in asked if broker not in self.directories or broker in unsettled}
