@@ -73,6 +73,17 @@ def _run_by_its_clock(test: pytest.Function, work: Callable[[], Awaitable[None]]
     trio.run(work, **{**options, "clock": test.funcargs["autojump_clock"]})
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _temporary_root_for_nested_runs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Keep a pytest that a test starts away from the temporary directories of earlier runs.
+
+    When pytest exits, it deletes all but the last three of them. After a full run, that takes minutes.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTEST_DEBUG_TEMPROOT", str(tmp_path_factory.mktemp("nested")))
+        yield
+
+
 @pytest.fixture
 def rewrite(request: pytest.FixtureRequest) -> bool:
     """Whether to write transcripts."""

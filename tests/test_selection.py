@@ -1,5 +1,6 @@
 """What `tools/test` runs, tried on a small suite."""
 
+import getpass
 import os
 import re
 import subprocess
@@ -7,6 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
+
+from tests.testing.child_pytest import run_pytest
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -73,3 +76,12 @@ def test_which_tests_run(
     assert seen == outcomes, done.stdout + done.stderr
     assert (f"{3 if '--all' in arguments else 2} workers" in done.stdout) == has_workers
     assert done.returncode == ("ERROR" in outcomes.values())
+
+
+def test_a_nested_pytest_does_not_delete_the_files_of_earlier_runs(tmp_path):
+    earlier = [tmp_path / f"pytest-of-{getpass.getuser()}" / f"pytest-{number}" for number in range(5)]
+    for directory in earlier:
+        directory.mkdir(parents=True)
+    (tmp_path / "test_it.py").write_text("def test_files(tmp_path): pass")
+    assert "1 passed" in run_pytest(tmp_path, TMPDIR=str(tmp_path))
+    assert [directory for directory in earlier if not directory.exists()] == []
