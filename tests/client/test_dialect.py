@@ -88,11 +88,17 @@ BROKERS = Dialect(options={"--bootstrap-server": "b:1", "--command-config": "c"}
         (NODE, "run HEALTH on that node", "run `yakt health --server HOST:PORT` on that node"),
         (NODE, "`yakt reassign plan f --drain 1`", "`yakt reassign plan f --drain 1 --server n`"),
         (NODE, "yakt explain t:0 --bootstrap-server '[::1]:1'", "`yakt explain t:0 --bootstrap-server '[::1]:1'`"),
+        (NODE, "`yakt reassign apply`", "`yakt reassign apply FILE --throttle RATE --server n`"),
         (NODE, "Type: HELP TOPIC CREATE", "Type: yakt help topic create"),
         (FILES, "Type: BROKER SHOW 1 at=5", "Type: yakt open 'a b' broker show 1 --at 5"),
         (FILES, "Type: BROKER DEMOTE 1", "Type: yakt broker demote 1 --server HOST:PORT"),
         (BROKERS, "see EXPLAIN broker/1", "see `yakt explain broker/1 --bootstrap-server b:1 --command-config c`"),
-        (BROKERS, "yakt partition leader t:0 --to 2, or", "`yakt partition leader t:0 --to 2 --server HOST:PORT`, or"),
+        (
+            BROKERS,
+            "yakt partition leader t:0 --to 2, or",
+            "`yakt partition leader t:0 --to 2 --server HOST:PORT` "
+            "(HOST:PORT is a YAKt node with its line port, such as node1:7201), or",
+        ),
         (
             BROKERS,
             "yakt whatif down --brokers 1,2 --bootstrap-server BROKER.",

@@ -112,8 +112,9 @@ def test_a_script_under_a_terminal_gets_the_same_last_line_and_the_error_code(no
 
     table, raw = printed("broker fence 11 --dry-run"), printed("broker fence 11 --dry-run --raw")
     assert table[0] != raw[0]
-    assert table[-2:] == raw[-2:]
-    assert table[-2].startswith(b"OK check=true")
+    assert table[-1] == raw[-2]
+    assert raw[-1].startswith(b"yakt: warning: ")
+    assert table[-1].startswith(b"OK check=true")
     assert printed("topic show ordrs")[0].startswith(b"ERR UNKNOWN_TOPIC ")
 
 

@@ -4,6 +4,7 @@ A subcommand is a module with `add_arguments(parser)` and `run(arguments)`, whic
 `yakt.client.exit_status` explains them. Any other words are a line of the line protocol.
 """
 
+import contextvars
 import difflib
 import importlib
 import os
@@ -16,7 +17,14 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 from yakt import __version__
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, USAGE
-from yakt.client.output import OUTPUT_ERRORS, complain, drop_output, escape_unknown_characters, wrap_line
+from yakt.client.output import (
+    OUTPUT_ERRORS,
+    REWRITE_ADVICE,
+    complain,
+    drop_output,
+    escape_unknown_characters,
+    wrap_line,
+)
 from yakt.errors import ConfigError, YaktError
 
 if TYPE_CHECKING:
@@ -104,6 +112,7 @@ _HELP_WIDTH = 80
 
 
 _WITH_VERBS = ("reassign", "snapshot")
+_WITH_OWN_DIALECT = ("shell", "open")
 _SNAPSHOT_ID = re.compile(r"[0-9]+(-[0-9]+)?")
 
 
@@ -113,7 +122,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
     words = list(sys.argv[1:] if argv is None else argv)
     escape_unknown_characters()
-    return _guard(lambda: _run(words))
+    return contextvars.copy_context().run(_guard, lambda: _run(words))  # REWRITE_ADVICE ends with the run
 
 
 def _run(words: Sequence[str]) -> int:
@@ -185,12 +194,23 @@ def _run_subcommand(name: str, subcommand: Subcommand, words: Sequence[str]) -> 
         words, program = _split_at_dashes(words)
         parser.set_defaults(program=program)
     arguments = parser.parse_args(words)
+    if name not in _WITH_OWN_DIALECT:
+        _rewrite_advice_for_person(vars(arguments))
     status = module.run(arguments)
     if status == NOT_REACHED and name != "shell" and vars(arguments).get("server"):  # the shell does this itself
         from yakt.client.wrong_port import report_wrong_ports
 
         report_wrong_ports(vars(arguments))
     return status
+
+
+def _rewrite_advice_for_person(arguments: Mapping[str, object]) -> None:
+    from yakt.client.printing import is_for_person
+
+    if is_for_person() and not arguments.get("json") and not arguments.get("raw"):
+        from yakt.client.invocation import dialect_of_subcommand
+
+        REWRITE_ADVICE.set(dialect_of_subcommand(arguments).message)
 
 
 def load_subcommand(name: str, subcommand: Subcommand) -> tuple[SubcommandModule, "argparse.ArgumentParser"]:
@@ -239,9 +259,9 @@ def _guard(work: Callable[[], int]) -> int:
             sys.stdout.flush()  # or it would fail when Python exits
         return status
     except ConfigError as exc:
-        print("\n".join(exc.problems), file=sys.stderr)
+        complain("\n".join(exc.problems))
     except YaktError as exc:
-        print(f"yakt: {exc}", file=sys.stderr)
+        complain(f"yakt: {exc}")
     except BrokenPipeError:  # the reader of the output has closed the pipe
         _die_of(signal.SIGPIPE)
     except OSError as exc:

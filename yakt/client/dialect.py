@@ -17,6 +17,7 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from yakt.client.flags import CONFIG, flag_of, is_switch
+from yakt.client.output import MARKED_COMMAND
 from yakt.client.translation import find_spec
 from yakt.client.typing_mistakes import CLOSING_QUOTES
 from yakt.line.arguments import BrokerIds, ReplicaAssignment
@@ -33,10 +34,18 @@ _WORD_END = r"(?=[.,;:)]*(?: |$))"
 _NAMES = "|".join(spec.name for spec in COMMANDS if spec.kind != "connection")
 _PROGRAM_NAMES = f"{_NAMES.lower()}|snapshot save|reassign (?:plan|apply|cancel)"
 _PROGRAM_WORD = rf"(?:'[^']*'|(?![a-z]+{_WORD_END})[\w.:,/=-]+?){_WORD_END}"
+_SH_WORD = r"""(?:'[^']*'|"'"|[^ '"])+?"""
+_LAST_COMMAND = re.compile(
+    r"(?:^ +|: )(?P<program>yakt) "
+    r"(?P<arguments>(?:serve|log|example-config|check-config|reassign|snapshot (?:restore|verify)|(?<=  yakt )quorum)"
+    rf"(?:(?<!\w[.,;:]) {_SH_WORD})+)$"
+)
+"""A subcommand that takes up the rest of a line. Its file names may look like ordinary words."""
 _MENTION = re.compile(
     rf"{_QUOTED}"  # a user's text, which is skipped
     r"|`yakt (?P<marked>[^`]+)`"
-    rf"|(?<![^ (])yakt (?P<unmarked>(?:{_PROGRAM_NAMES})(?: {_PROGRAM_WORD})+)"
+    rf"|(?<![^ (])yakt (?P<unmarked>reassign cancel {_SH_WORD}(?=, )"
+    rf"|(?:{_PROGRAM_NAMES})(?: {_PROGRAM_WORD})+|[a-z]+ list{_WORD_END})"
     rf"|(?<![^ (])(?P<name>{_NAMES}){_WORD_END}"
 )
 _NEXT_ITEM = re.compile(rf' ((?:{_QUOTED}|[^ "])+?){_WORD_END}')
@@ -45,6 +54,8 @@ _BEFORE_ADVICE = ("see ", "run ", "type ", "with ", ": ", "; ")
 _OTHER_NODE = re.compile(r" on (that |a )?node")
 _SOME_BROKER = "--bootstrap-server BROKER"
 _SOME_NODE = {"--server": "HOST:PORT"}
+_PLACEHOLDER = "--server HOST:PORT"
+_PLACEHOLDER_NOTE = " (HOST:PORT is a YAKt node with its line port, such as node1:7201)"
 
 
 class Dialect(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,12 +63,17 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
 
     `program` starts `yakt`, and `options` are its connection options by flag. `source` is `open PATH` if files are
     read. `at_prompt` says that commands are typed into YAKt's own shell, and not into `sh`.
+
+    `asks_cluster` is False for a subcommand such as `recover`, which has no connection options. `default_server` is
+    `$YAKT_SERVER`. It stands in if the command itself has asked no node.
     """
 
     program: Sequence[str] = ("yakt",)
     source: Sequence[str] = ()
     options: Mapping[str, str] = {}
     at_prompt: bool = False
+    asks_cluster: bool = True
+    default_server: str = ""
 
     def command(self, line: str) -> str:
         """Rewrite a line of the protocol. Any other text is treated as a sentence."""
@@ -73,6 +89,17 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
             return text.replace(_SOME_BROKER, f"--bootstrap-server {broker}")
         return self.sentence(text)
 
+    def message(self, text: str) -> str:
+        """Rewrite the lines that a subcommand prints."""
+        return "\n".join(map(self._line_of_message, text.split("\n")))
+
+    def commands_in(self, text: str) -> list[str]:
+        """Only the commands that a sentence or a line of EXPLAIN advises."""
+        shown = self.finding(text)
+        marked = [command[1:-1] for command in re.findall(MARKED_COMMAND, shown)]
+        found = [shown.removeprefix("Type: ")] if shown.startswith("Type: ") else marked
+        return [command for command in found if command.startswith(f"{shlex.join(self.program)} ")]
+
     def sentence(self, text: str) -> str:
         """Rewrite the commands within a text, and put each between backticks."""
         parts = []
@@ -87,7 +114,18 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
                 parts.append(f"`{self._with_connection(arguments)}`")
             else:
                 parts.append(found[0])
-        return "".join(parts) + text[end:]
+        shown = "".join(parts) + text[end:]
+        return shown if self._asks_node else shown.replace(f"{_PLACEHOLDER}`", f"{_PLACEHOLDER}`{_PLACEHOLDER_NOTE}", 1)
+
+    def _line_of_message(self, line: str) -> str:
+        if (last := _LAST_COMMAND.search(line)) is None:
+            return self.sentence(line)
+        shown = self.sentence(line[: last.start("program")]) + self._with_connection(last["arguments"])
+        return f"{shown}\n {_PLACEHOLDER_NOTE}" if shown.endswith(_PLACEHOLDER) else shown
+
+    @property
+    def _asks_node(self) -> bool:
+        return self.asks_cluster and not self.source and not self._asks_brokers
 
     @property
     def _asks_brokers(self) -> bool:
@@ -96,7 +134,9 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def _node_options(self) -> Mapping[str, str]:
         """The options that reach a node. If none is known, a placeholder keeps a write from the default cluster."""
-        return _SOME_NODE if self.source or self._asks_brokers else self.options
+        if self._asks_node:
+            return {flag: value for flag, value in self.options.items() if flag != "--command-config"}
+        return {"--server": self.default_server} if self.default_server else _SOME_NODE
 
     def _mention(self, found: re.Match[str]) -> tuple[str, int]:
         """Rewrite the command whose name was found in a sentence. Also returns where the command ends."""
@@ -135,7 +175,7 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
             return shlex.join([*self.program, *words])
         if is_for_other_node:
             return shlex.join([*self.program, *words, *_flags({**self._node_options, **_SOME_NODE})])
-        if spec.kind == "write" or (spec.name == "HEALTH" and self._asks_brokers):
+        if spec.kind == "write" or not (self.source or (self._asks_brokers and spec.name != "HEALTH")):
             return shlex.join([*self.program, *words, *_flags(self._node_options)])
         return shlex.join([*self.program, *self.source, *words, *_flags(self.options)])
 
@@ -162,13 +202,18 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
     def _with_connection(self, arguments: str) -> str:
         """Complete advice that is a command line already. `arguments` is its text after `yakt`."""
         words = arguments.split()
-        asks_cluster = words[:1] == ["reassign"] or words[:2] == ["snapshot", "save"] or find_spec(words) is not None
+        if words[:1] == ["quorum"]:  # advice for voters has id=, as in the protocol
+            arguments = arguments.replace(" id=", " --id ")
+        elif words == ["reassign", "apply"]:
+            arguments += " FILE --throttle RATE"  # both are required
+        needs_cluster = words[:1] == ["reassign"] or words[:2] == ["snapshot", "save"] or find_spec(words) is not None
         missing = {}
         if "--bootstrap-server" in words:
             if self._asks_brokers:
                 arguments = arguments.replace(_SOME_BROKER, shlex.join(_flags(self.options)))
-        elif asks_cluster and words[0] != "log" and words[:2] != ["snapshot", "verify"]:  # those two read files
-            missing = {flag: value for flag, value in self._node_options.items() if flag not in words}
+        elif needs_cluster and words[0] != "log" and words[:2] != ["snapshot", "verify"]:  # those two read files
+            options = self.options if words[0] == "reassign" and self.options else self._node_options
+            missing = {flag: value for flag, value in options.items() if flag not in words}
         return f"{shlex.join(self.program)} {arguments} {shlex.join(_flags(missing))}".rstrip()
 
 

@@ -5,7 +5,11 @@ import shutil
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
+import msgspec
+
+from yakt.client.connection_options import CONNECTION_OPTIONS
 from yakt.client.dialect import Dialect
 
 _PACKAGE = Path(__file__).parents[1]
@@ -13,12 +17,24 @@ _PACKAGE = Path(__file__).parents[1]
 
 def find_dialect(options: Mapping[str, str], source: Sequence[str] = (), *, at_prompt: bool = False) -> Dialect:
     """The dialect of a command with these connection options. See `Dialect` for the other arguments."""
+    server = "" if source else os.environ.get("YAKT_SERVER", "")
     if source:
         options = {}  # the address of a node that ends with this process
-    elif "--bootstrap-server" not in options and (server := os.environ.get("YAKT_SERVER")):
+    elif "--bootstrap-server" not in options and server:
         # The variable may have been set for this one command, and a pasted write must not reach another cluster.
         options = {"--server": server, **options}
-    return Dialect(program=find_program(), source=source, options=options, at_prompt=at_prompt)
+    return Dialect(program=find_program(), source=source, options=options, at_prompt=at_prompt, default_server=server)
+
+
+def dialect_of_subcommand(arguments: Mapping[str, Any]) -> Dialect:
+    """The dialect of a subcommand, from the values that argparse has read."""
+    if brokers := arguments.get("bootstrap_server"):
+        given = {"--bootstrap-server": ",".join(map(str, brokers))}
+    else:
+        given = {flag: arguments.get(flag.removeprefix("--"), "") for flag in CONNECTION_OPTIONS}
+    given["--command-config"] = arguments.get("command_config", "")
+    dialect = find_dialect({flag: str(value) for flag, value in given.items() if value})
+    return msgspec.structs.replace(dialect, asks_cluster="server" in arguments)
 
 
 def find_program() -> Sequence[str]:

@@ -9,13 +9,18 @@ import io
 import os
 import re
 import sys
+from collections.abc import Callable
+from contextvars import ContextVar
+from typing import TextIO
 
 from yakt.metadata.printable import printable
 
 OUTPUT_ERRORS = (errno.EPIPE, errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 """The errors of a write to a closed pipe, or to a full or broken disk."""
-_COMMAND = r"""`(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^`])*+`"""
+MARKED_COMMAND = r"""`(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^`])*+`"""
 """A command within a sentence. A backtick in one of its quoted values does not end it."""
+REWRITE_ADVICE: ContextVar[Callable[[str], str]] = ContextVar("REWRITE_ADVICE", default=str)
+"""Rewrites the commands in a message for the user's terminal. `yakt.cli` sets it for the run of a subcommand."""
 
 
 class Output:
@@ -83,7 +88,7 @@ def wrap_line(text: str, width: int) -> str:
 
     columns = re.match(r" *\S.{0,30}?  +| {8,}", text)
     indent = columns.end() if columns else len(text) - len(text.lstrip()) + 2
-    unbreakable = re.sub(_COMMAND, lambda command: command[0].replace(" ", "\0"), text)
+    unbreakable = re.sub(MARKED_COMMAND, lambda command: command[0].replace(" ", "\0"), text)
     wrapped = textwrap.fill(
         unbreakable,
         width,
@@ -106,7 +111,17 @@ def drop_output() -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
+def as_shown(text: str, stream: TextIO | None) -> str:
+    """A subcommand's message as this stream gets it. At a terminal, its advice can be pasted."""
+    return REWRITE_ADVICE.get()(text) if stream is not None and stream.isatty() else text
+
+
+def advise(text: str) -> None:
+    """Write a message that may advise commands to standard output."""
+    print(as_shown(text, sys.stdout), flush=True)
+
+
 def complain(text: str) -> None:
     """Write a line to standard error, if that can be written to."""
     with contextlib.suppress(OSError):
-        print(text, file=sys.stderr, flush=True)
+        print(as_shown(text, sys.stderr), file=sys.stderr, flush=True)

@@ -16,9 +16,12 @@ from yakt.client.pages import Pages
 from yakt.metadata.printable import printable
 
 if TYPE_CHECKING:
+    from yakt.client.dialect import Dialect
     from yakt.client.shell.render import Renderer
-    from yakt.line.replies import ReplyFormat
+    from yakt.line.replies import ReplyFormat, ReplyLine
     from yakt.metadata.answers import Result
+
+POLICY_ADVICE = "  for a deliberate exception, add --override-policy, which needs ALTER on the cluster"
 
 
 def wants_raw_lines() -> bool:
@@ -36,12 +39,17 @@ class Printer:
     """Prints one reply, which may have several pages. `pages.line` is the request to send.
 
     `renderer` is None unless a person reads the output. `source` is `open PATH` if the reply comes from files.
+
+    Without the extra `shell`, a person gets the lines of the protocol too. Scripts under a terminal rely on those, as
+    they always do on the `OK` line. So these lines stay, and the commands that they advise follow on standard error.
     """
 
     def __init__(self, command: TypedCommand, source: Sequence[str] = ()) -> None:
         self.output = Output()
         self._as_json = command.as_json
-        self.renderer = None if command.as_json or command.is_raw else _open_renderer(self.output, command, source)
+        self._dialect = _dialect_of_person(command, source)
+        self._advised: list[str] = []
+        self.renderer = None if self._dialect is None else _open_renderer(self.output, self._dialect)
         self.pages = Pages(command.line if self.renderer is None else self.renderer.begin(command.line))
         self.is_within_page = False
         """Whether rows of the current page have been printed, so that asking again would repeat them."""
@@ -53,6 +61,9 @@ class Printer:
         self.is_within_page = True
         if self.renderer is None:  # two spaces mark text for people
             self.output.write("".join([f"{printable_line(line.removeprefix(b'  '))}\n" for line in lines]))
+            if self._dialect is not None:
+                for text in (printable_line(line[2:]) for line in lines if line.startswith(b"  ")):
+                    self._advised += self._dialect.commands_in(text)
         else:
             for line in lines:
                 self.renderer.show_text(line)
@@ -69,8 +80,8 @@ class Printer:
 
     def warn(self, text: str) -> None:
         """Print a warning on standard error."""
-        if self.renderer is not None:
-            text = self.renderer.dialect.sentence(text)
+        if self._dialect is not None:
+            text = self._dialect.sentence(text)
         complain(f"yakt: warning: {printable(text)}")
 
     def finish(self, end: bytes) -> int:
@@ -86,17 +97,36 @@ class Printer:
         else:
             complain(text)
         status = DONE
-        if not is_ok or any(key in text for key in (*VERDICTS, "warning")):  # otherwise the parser is not imported
-            from yakt.client.replies import parse_line
+        if not is_ok or self._dialect is not None or any(key in text for key in (*VERDICTS, "warning")):
+            from yakt.client.replies import parse_line  # slow to import
 
             line = parse_line(end)
-            if is_ok and "warning" in line.pairs:  # standard output often goes to a program, or nowhere
+            if self._dialect is not None and sys.stderr is not None and sys.stderr.isatty():
+                self._add_advice(line, self._dialect)
+            elif is_ok and "warning" in line.pairs:  # standard output often goes to a program, or nowhere
                 self.warn(str(line.pairs["warning"]))
             status = status_of_end(line)
         if self.output.failure is not None:
             complain(f"yakt: the reply could not be written: {self.output.failure.strerror}")
             return status or TROUBLE
         return status
+
+    def _add_advice(self, end: "ReplyLine", dialect: "Dialect") -> None:
+        """Print the commands that the terminal has so far shown only in the syntax of the protocol."""
+        texts = [end.pairs.get("warning", "")]
+        if self.renderer is None:
+            reasons = end.pairs.get("reasons")
+            texts += reasons if isinstance(reasons, list) else []
+            if not end.name.startswith(("BAD_", "UNKNOWN_")):  # those repeat what was typed
+                texts.append(end.pairs.get("msg", ""))
+            if "hint" in end.pairs and end.name != "UNAUTHENTICATED":  # AUTH holds for only one connection
+                texts.append(f"Type: {end.pairs['hint']}")
+            if end.name == "POLICY_VIOLATION" and "policy" in end.pairs:
+                complain(POLICY_ADVICE)
+        commands = [*self._advised, *(command for text in texts for command in dialect.commands_in(str(text)))]
+        if commands:
+            complain("At this terminal, the commands named above are:")
+            complain("\n".join(f"  {printable(command)}" for command in dict.fromkeys(commands)))
 
 
 def print_replies(command: TypedCommand, answer: "Callable[[str], Result]") -> int:
@@ -115,17 +145,20 @@ def print_replies(command: TypedCommand, answer: "Callable[[str], Result]") -> i
             return printer.finish(end)
 
 
-def _open_renderer(output: Output, command: TypedCommand, source: Sequence[str]) -> "Renderer | None":
-    if not is_for_person():
+def _dialect_of_person(command: TypedCommand, source: Sequence[str]) -> "Dialect | None":
+    if command.as_json or command.is_raw or not is_for_person():
         return None
+    from yakt.client.invocation import find_dialect
+
+    return find_dialect(command.options, source)
+
+
+def _open_renderer(output: Output, dialect: "Dialect") -> "Renderer | None":
     try:
         from rich.console import Console
 
-        from yakt.client.invocation import find_dialect
         from yakt.client.shell.render import Renderer
     except ImportError:  # rich comes with the extra `shell`
         return None
     console = Console(file=output, force_terminal=True)  # type: ignore[arg-type]  # rich only writes and flushes
-    return Renderer(
-        console, errors=Console(stderr=True), keeps_ok_line=True, dialect=find_dialect(command.options, source)
-    )
+    return Renderer(console, errors=Console(stderr=True), keeps_ok_line=True, dialect=dialect)

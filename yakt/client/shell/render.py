@@ -10,6 +10,7 @@ from rich.console import Console
 from yakt.client.dialect import Dialect
 from yakt.client.output import printable_line, wrap_line
 from yakt.client.pages import has_option
+from yakt.client.printing import POLICY_ADVICE
 from yakt.client.replies import parse_line
 from yakt.client.shell import acl_rows
 from yakt.client.shell.tables import key_lines, lay_out, local_time, shown_pairs
@@ -205,6 +206,8 @@ class Renderer:
             lines.append(f"  did you mean {meant.lower() if error.name == 'UNKNOWN_COMMAND' else meant}?")
         if error.name == "NOT_LEADER" and pairs.get("address"):
             lines.append(f"  the active controller is at {pairs['address']}")
+        if error.name == "POLICY_VIOLATION" and "policy" in pairs:  # the node's own limits have no exception
+            lines.append(POLICY_ADVICE)
         if error.name == "UNAUTHENTICATED":  # the node's hint, AUTH, holds for only one connection
             lines.append("  log in with --user USER, which asks for the password or takes $YAKT_PASSWORD")
         elif pairs.get("hint") is not None:

@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import shlex
 import shutil
 import sys
 import time
@@ -13,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from yakt.client.exit_status import DONE, REFUSED
-from yakt.client.output import complain
+from yakt.client.output import advise, complain
 from yakt.config.file import load_config
 from yakt.config.settings import Config
 from yakt.controller.voters import check_brokers
@@ -53,9 +54,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.epilog = """\
 Use this only after quorum loss, when a majority of the voters is permanently lost. If a majority still works, start the
-node with an empty directory and run QUORUM REPLACE id=ID instead. If several nodes survive, recover the one whose log
-ends last, and empty the directories of the others. Without --yes, this command shows where the log ends before it asks
-for confirmation."""
+node with an empty directory and run `yakt quorum replace --id ID` instead. If several nodes survive, recover the one
+whose log ends last, and empty the directories of the others. Without --yes, this command shows where the log ends
+before it asks for confirmation."""
     parser.add_argument("directory", type=Path, help="the data directory of the surviving node, which must be stopped")
     parser.add_argument("--only-voter", action="store_true", required=True, help="make this node the only voter")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation (for scripts)")
@@ -86,7 +87,7 @@ def run(arguments: argparse.Namespace) -> int:
             )
         image = _image(directory)
         survivor = _describe(store, image, node_id)
-        print("\n".join(_report(directory, survivor)), flush=True)
+        advise("\n".join(_report(directory, survivor)))
         if survivor.is_only_voter:
             return DONE
         _check_lost(opened, image, survivor, config, is_unchecked=arguments.unchecked)
@@ -106,10 +107,10 @@ def run(arguments: argparse.Namespace) -> int:
     )
     if arguments.again is None:
         print(describe_clock(now_ms))
-    print(f"To read the records before them: yakt log {directory / OLD_LOG}")
-    print(f"Node {node_id} is the only voter now. Start it: yakt serve CONFIGURATION")
-    print("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")
-    print(name_in_other_files(node_id))
+    advise(f"To read the records before them: yakt log {shlex.quote(str(directory / OLD_LOG))}")
+    advise(f"Node {node_id} is the only voter now. Start it: yakt serve CONFIGURATION")
+    advise("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")
+    advise(name_in_other_files(node_id))
     return DONE
 
 

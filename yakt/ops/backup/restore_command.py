@@ -10,7 +10,7 @@ import attrs
 
 from yakt.batch import Endpoint, Voter
 from yakt.client.exit_status import DONE
-from yakt.client.output import complain
+from yakt.client.output import advise, complain
 from yakt.config.file import load_config
 from yakt.config.settings import Config
 from yakt.controller.voters import check_brokers
@@ -162,7 +162,7 @@ def _restore_node(arguments: argparse.Namespace) -> int:
         lines.append(describe_clock(now_ms))
     if merged is not None:
         lines += report.describe_merge(merged, latest)
-    print("\n".join([*lines, "", *report.next_steps(target)]))
+    advise("\n".join([*lines, "", *report.next_steps(target)]))
     return DONE
 
 
@@ -282,7 +282,7 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
         lines.append("Leaders and ISRs are those of the backup.")
     else:
         lines += report.describe_merge(merged, latest)
-    print("\n".join([*lines, "", *for_kafka.next_steps(backup, properties, is_static=arguments.static_quorum)]))
+    advise("\n".join([*lines, "", *for_kafka.next_steps(backup, properties, is_static=arguments.static_quorum)]))
     return DONE
 
 

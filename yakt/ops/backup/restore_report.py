@@ -1,5 +1,6 @@
 """What `yakt snapshot restore` tells the operator: its warnings, what it has restored, and what to do next. Pure."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from pathlib import Path
@@ -161,9 +162,9 @@ def next_steps(target: Target) -> Iterator[str]:
             f"- Restore the same file on {they} too, each with its own configuration, before you start any. Each must "
             "print the same lineage."
         )
-        yield f"- Start each node: yakt serve {target.config_path}"
+        yield f"- Start each node: yakt serve {shlex.quote(str(target.config_path))}"
     else:
-        yield f"- Start this node: yakt serve {target.config_path}"
+        yield f"- Start this node: yakt serve {shlex.quote(str(target.config_path))}"
     if target.way is Way.ONLY_VOTER:
         yield (
             "- Restore no other node. Start each with an empty directory, and add it as a voter: yakt quorum add id=ID"

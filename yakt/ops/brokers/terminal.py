@@ -11,7 +11,7 @@ from typing import TypeVar
 import trio
 
 from yakt.client.connection_options import FORMAT_OPTIONS
-from yakt.client.output import Output, Progress, complain
+from yakt.client.output import Output, Progress, as_shown, complain
 from yakt.client.printing import wants_raw_lines
 from yakt.errors import YaktError
 from yakt.line.replies import ReplyFormat, format_end, format_row
@@ -42,7 +42,10 @@ class Terminal:
     def print_row(self, row: Row, for_person: str = "") -> None:
         """Print a row as a line of the line protocol or as JSON, or print the text that a person gets instead."""
         self.clear()
-        self.output.write(f"{printable(for_person)}\n" if self.is_for_person else format_row(row, form=self._form))
+        if self.is_for_person:
+            self.output.write(f"{printable(as_shown(for_person, sys.stdout))}\n")
+        else:
+            self.output.write(format_row(row, form=self._form))
 
     def end(self, pairs: Pairs) -> None:
         """Print the OK line, and complain if any output was lost."""

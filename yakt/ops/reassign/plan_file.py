@@ -13,13 +13,14 @@ import errno
 import fcntl
 import os
 import secrets
+import shlex
 import stat
 from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
 from yakt.errors import YaktError
-from yakt.metadata.printable import as_word
+from yakt.metadata.printable import printable
 from yakt.ops.reassign import plan_format
 from yakt.ops.reassign.model import Entry, Plan
 from yakt.ops.reassign.plan_format import Document, Throttles
@@ -62,7 +63,8 @@ def create(path: Path, plan: Plan, *, overwrite: bool) -> None:
             if _records_throttles(_read(path, old)):
                 raise PlanFileError(
                     f"{path} records throttles that may still be set in the cluster: finish it with yakt reassign "
-                    f"apply, or run yakt reassign cancel {as_word(str(path))}, or choose another file"
+                    f"apply, or run yakt reassign cancel {printable(shlex.quote(str(path)))}, or choose another "
+                    "file"
                 )
             _replace(target, old, text).close()
             sync_path(target.parent)

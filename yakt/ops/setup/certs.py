@@ -15,6 +15,7 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from yakt.client.output import advise
 from yakt.config.arguments import directory_path
 from yakt.errors import ConfigError
 from yakt.net.address import Address
@@ -114,7 +115,7 @@ def run(arguments: argparse.Namespace) -> int:
         "user can read it."
     )
     if arguments.action == "add" and nodes and arguments.cluster is None:
-        print("Without --cluster ID, a node joins a running cluster only by QUORUM ADD id=ID address=HOST:PORT.")
+        advise("Without --cluster ID, a node joins a running cluster only by QUORUM ADD id=ID address=HOST:PORT.")
     hosts = [host for names in nodes.values() for host in set(names)]
     if arguments.cluster is None and len(set(hosts)) < len(hosts):
         print(

@@ -3,10 +3,10 @@
 import argparse
 import glob
 import os
-import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from yakt.client.output import complain
 from yakt.config.certificate_checks import certificate_warnings
 from yakt.config.exposure import lockout_warning, port_warnings
 from yakt.config.file import load_config
@@ -68,12 +68,12 @@ def run(arguments: argparse.Namespace) -> int:
             f"{', kraft.version 1' if config.quorum.kraft_version else ''}"
         )
     for problem in problems:
-        print(problem, file=sys.stderr)
+        complain(problem)
     for path, config in configs.items():
         for warning in (*port_warnings(config), *_start_warnings(config)):
-            print(f"{path}: {warning}", file=sys.stderr)
+            complain(f"{path}: {warning}")
     for warning in (*remarks, *certificate_warnings(configs)):
-        print(warning, file=sys.stderr)
+        complain(warning)
     return FOUND_TROUBLE if problems else 0
 
 
@@ -94,7 +94,7 @@ def _check_migration(files: list[Path], properties: Path) -> int:
     ]
     for kind, lines in (("not checked", unchecked), ("warning", findings.warnings), ("obstacle", findings.obstacles)):
         for line in lines:
-            print(printable(f"{file}: {kind}: {line}"), file=sys.stderr)
+            complain(printable(f"{file}: {kind}: {line}"))
     if findings.obstacles:
         return FOUND_TROUBLE
     but = ", but see to the properties that were not checked" if unchecked else ""

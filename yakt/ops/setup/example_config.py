@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
+from yakt.client.output import advise
 from yakt.config import example
 from yakt.errors import ConfigError
 from yakt.metadata.printable import printable
@@ -71,7 +72,7 @@ def _convert(server: KafkaServer, directory: Path) -> None:
         lines += [*_report(server, node_file), *migration_steps.for_combined_quorum(server, node_file, broker_file)]
     else:
         lines += [*_report(server, node_file), *migration_steps.for_controller(server, node_file)]
-    print("\n".join(map(printable, lines)))
+    advise("\n".join(map(printable, lines)))
 
 
 def _write_files(server: KafkaServer, node_file: Path, broker_file: Path) -> None:

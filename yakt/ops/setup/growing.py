@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from yakt.client.output import advise
 from yakt.config import example
 from yakt.config.file import parse_config, read_text
 from yakt.config.named_voters import with_voters
@@ -68,7 +69,7 @@ def join(arguments: argparse.Namespace) -> int:
                 f"Once the cluster is running, run this for each of its configuration files, since {why}:",
                 f"  {_command(lacking)}",
             ]
-    print("\n".join([*_named_already(configs[source], source, joining), *steps]))
+    advise("\n".join([*_named_already(configs[source], source, joining), *steps]))
     return 0
 
 
