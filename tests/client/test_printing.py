@@ -64,9 +64,9 @@ def test_only_the_refusal_of_a_topic_policy_names_the_override(attach, shown):
     assert "--override-policy" not in shown('ERR POLICY_VIOLATION msg="too large"')
 
 
-def test_a_write_that_brokers_advise_goes_to_the_node_of_the_environment(monkeypatch):
+def test_an_advised_write_never_goes_to_a_cluster_that_the_command_has_not_asked(monkeypatch):
     monkeypatch.setenv("YAKT_SERVER", "n")
-    assert find_dialect({"--bootstrap-server": "b"}).command("BROKER DEMOTE 1").endswith("--server n")
+    assert find_dialect({"--bootstrap-server": "b"}).command("BROKER DEMOTE 1").endswith("--server HOST:PORT")
     assert find_dialect({}, ["open", "f"]).command("BROKER DEMOTE 1").endswith("--server HOST:PORT")
 
 

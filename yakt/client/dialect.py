@@ -64,8 +64,7 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
     `program` starts `yakt`, and `options` are its connection options by flag. `source` is `open PATH` if files are
     read. `at_prompt` says that commands are typed into YAKt's own shell, and not into `sh`.
 
-    `asks_cluster` is False for a subcommand such as `recover`, which has no connection options. `default_server` is
-    `$YAKT_SERVER`. It stands in if the command itself has asked no node.
+    `asks_cluster` is False for a subcommand such as `recover`, which has no connection options.
     """
 
     program: Sequence[str] = ("yakt",)
@@ -73,7 +72,6 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
     options: Mapping[str, str] = {}
     at_prompt: bool = False
     asks_cluster: bool = True
-    default_server: str = ""
 
     def command(self, line: str) -> str:
         """Rewrite a line of the protocol. Any other text is treated as a sentence."""
@@ -136,7 +134,7 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
         """The options that reach a node. If none is known, a placeholder keeps a write from the default cluster."""
         if self._asks_node:
             return {flag: value for flag, value in self.options.items() if flag != "--command-config"}
-        return {"--server": self.default_server} if self.default_server else _SOME_NODE
+        return _SOME_NODE
 
     def _mention(self, found: re.Match[str]) -> tuple[str, int]:
         """Rewrite the command whose name was found in a sentence. Also returns where the command ends."""

@@ -23,7 +23,7 @@ def find_dialect(options: Mapping[str, str], source: Sequence[str] = (), *, at_p
     elif "--bootstrap-server" not in options and server:
         # The variable may have been set for this one command, and a pasted write must not reach another cluster.
         options = {"--server": server, **options}
-    return Dialect(program=find_program(), source=source, options=options, at_prompt=at_prompt, default_server=server)
+    return Dialect(program=find_program(), source=source, options=options, at_prompt=at_prompt)
 
 
 def dialect_of_subcommand(arguments: Mapping[str, Any]) -> Dialect:
