@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from yakt.extras import command_to_install
 from yakt.logger import logger
 from yakt.metadata.printable import printable
-from yakt.net.pem_files import SIZE_MAX, VERIFY_FLAGS, load_authorities, load_certificate
+from yakt.net.pem_files import SIZE_MAX, VERIFY_FLAGS, certificates_in, load_authorities, load_certificate
 from yakt.ops.command_config import jks
 
 if TYPE_CHECKING:
@@ -86,8 +86,11 @@ def _trust_pem(context: ssl.SSLContext, pem: str) -> None:
 
 def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
     passphrase = properties.get("ssl.key.password", "")
+    chain = properties.get("ssl.keystore.certificate.chain", "")
     if key := properties.get("ssl.keystore.key"):
-        pem = _with_line_ends(key + properties.get("ssl.keystore.certificate.chain", ""))
+        if not chain and (location := properties.get("ssl.certificate.location")):
+            chain = "".join(certificates_in(Path(location)))
+        pem = _with_line_ends(key + chain)
     elif location := properties.get("ssl.keystore.location"):
         data = _read_store(location)
         if data is None:
@@ -102,6 +105,8 @@ def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
         if certificate := properties.get("ssl.certificate.location"):
             key = properties.get("ssl.key.location", certificate)
             load_certificate(context, Path(certificate), Path(key), lambda: passphrase)
+        elif chain and (key := properties.get("ssl.key.location")):
+            _load_chain(context, _with_line_ends(chain), passphrase, key)
         return
     _load_chain(context, pem, passphrase)
 
