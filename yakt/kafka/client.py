@@ -51,6 +51,10 @@ class Login(Protocol):
     def refusal_advice(self) -> str:
         """What to check if a server refuses the login."""
 
+    @property
+    def awaited_server(self) -> str | None:
+        """The server other than Kafka, such as a KDC, without whose answer no login can go on now."""
+
     async def log_in(self, address: Address, exchange: Exchange) -> None:
         """Exchange the messages of one login, which may be a re-authentication. Raises KafkaError."""
 
@@ -71,6 +75,10 @@ class SaslUser:
     @property
     def refusal_advice(self) -> str:
         return f"check the username and the password in {self.source}"
+
+    @property
+    def awaited_server(self) -> str | None:
+        return None
 
     async def log_in(self, address: Address, exchange: Exchange) -> None:
         """Raises KafkaError."""

@@ -8,8 +8,9 @@ import trio
 
 from tests.lab.broker.wire import eventually
 from tests.support.login_servers import SECRET, running_token_server
-from yakt.kafka.client import KafkaError, KafkaRefusalError
+from yakt.kafka.client import ClientSettings, KafkaError, KafkaRefusalError
 from yakt.net.address import Address
+from yakt.ops.brokers import broker_links, liveness
 from yakt.ops.command_config import oauth
 
 OK = b"HTTP/1.0 200 OK\r\n\r\n"
@@ -119,3 +120,22 @@ async def test_a_bad_response_is_explained_without_quoting_it(server, response, 
         await sent_by(login_at(server))
     assert raised.type is kind
     assert "hunter2" not in str(raised.value)
+
+
+async def test_a_probe_names_the_token_endpoint_only_while_that_holds_it_up(server, monkeypatch):
+    async def log_in_and_hang(_address, settings):
+        await sent_by(settings.user)
+        await trio.sleep_forever()
+
+    monkeypatch.setattr(broker_links, "open_connection", log_in_and_hang)
+    monkeypatch.setattr(liveness, "ANSWER_S", 0.05)
+    offer(server, b"one")
+    login = login_at(server)
+    prober = liveness.Prober(broker_links.BrokerLinks([Address("broker", 1)], ClientSettings(user=login)))
+    server.may_answer.clear()
+    with pytest.raises(broker_links.ContactLost, match="logins are waiting for the token endpoint"):
+        await prober.probe()
+    server.may_answer.set()
+    await sent_by(login)
+    with pytest.raises(broker_links.ContactLost, match="broker:1 has not answered Metadata"):
+        await prober.probe()

@@ -107,6 +107,11 @@ class BrokerLinks:
         """The addresses at which a broker may answer, starting with the one that answered last."""
         return list(dict.fromkeys((self._current, *self._addresses.values(), *self._bootstrap)))
 
+    @property
+    def awaited_server(self) -> str | None:
+        """The KDC or token endpoint that holds up all logins now, if there is one."""
+        return None if self._settings.user is None else self._settings.user.awaited_server
+
     def close(self) -> None:
         """End all connections."""
         while self._connections:

@@ -70,6 +70,8 @@ async def ask_briefly(links: BrokerLinks, address: Address, api: Api, request: A
     """Send a request whose response is small. Raises KafkaError, also after `ANSWER_S`."""
     with trio.move_on_after(ANSWER_S):
         return await links.ask_at(address, api, request)
+    if server := links.awaited_server:
+        raise KafkaError(f"logins are waiting for {server}, which has not answered: check that before {address}")
     raise KafkaError(f"{address} has not answered {api.name} within {ANSWER_S:g} s")
 
 

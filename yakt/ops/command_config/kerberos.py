@@ -95,6 +95,10 @@ class KerberosLogin:
     def __str__(self) -> str:
         return printable(self._principal) or "the default principal"
 
+    @property
+    def awaited_server(self) -> str | None:
+        return "the Kerberos KDC" if self._lock.locked() else None
+
     async def log_in(self, address: Address, exchange: Exchange) -> None:
         """Prove both identities, and decline a security layer, which Kafka never uses. Raises KafkaError."""
         context, first = await self._begin_in_thread(address.host)

@@ -127,6 +127,11 @@ class OAuthLogin:
     def __str__(self) -> str:
         return f"the token from {self._source}"
 
+    @property
+    def awaited_server(self) -> str | None:
+        is_asking = self._request is not None and not self._request.result.done()
+        return str(self._source) if is_asking and time.time() >= self._expires_at else None
+
     async def log_in(self, address: Address, exchange: Exchange) -> None:
         """Raises KafkaError."""
         pairs = {"auth": f"Bearer {await self._valid_token()}", **self._extensions}
