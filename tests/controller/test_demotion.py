@@ -10,6 +10,7 @@ from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
 from yakt.metadata.records import ConfigRecord
 from yakt.metadata.rows import BROKER_CONFIG, RECOVERED
+from yakt.queries import explain
 from yakt.queries.in_words import in_words
 from yakt.queries.what_if import after_loss
 
@@ -158,3 +159,28 @@ def test_if_offset_notices_a_demotion(fleet):
     fleet.do("BROKER DEMOTE 0", if_offset=offset)
     with pytest.raises(RefusedError, match="broker/0"):
         fleet.do("BROKER PROMOTE 0", if_offset=offset)
+
+
+def test_an_election_says_that_it_skipped_a_broker_because_of_its_demotion(fleet):
+    fleet.do("BROKER DEMOTE 0")
+    fleet.do("BROKER FENCE 2")
+    assert "warning" not in fleet.do("PARTITION ELECT broker=2")
+    answer = fleet.do("PARTITION ELECT")
+    assert answer["unavailable"] == [0, 2]
+    assert answer["warning"] == "Broker 0 is demoted, so elections rank it last until it is promoted."
+    fleet.do("BROKER DEMOTE 2")
+    assert fleet.do("PARTITION ELECT")["warning"].startswith("Brokers 0, 2 are demoted")
+
+
+def test_explain_dates_a_demotion_apart_from_the_registration(fleet):
+    cluster = fleet.cluster
+    context = explain.ExplainContext(settings=cluster.settings, sessions=None, now=0, leader="", describe_offset=str)
+    offset = cluster.image.end_offset
+    fleet.do("BROKER DEMOTE 0")
+    lines = explain.entity(cluster.image, context, Entity("broker", "0"))
+    assert lines[1:3] == [
+        f"Its registration last changed {cluster.image.brokers.get(0).offset}.",
+        f"It was demoted {offset}.",
+    ]
+    fleet.do("CONFIG SET broker/0 yakt.demoted=false")
+    assert "It was demoted" not in fleet.explain("broker/0")

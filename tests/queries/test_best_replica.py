@@ -76,7 +76,10 @@ def test_a_node_first_advises_to_ask_the_replicas_after_a_new_directory_id(has_e
     brokers.start(11, 12)
     text = brokers.explain()
     assert text.index("new directory id") < text.index("yakt explain t:0 --bootstrap-server") < text.index("Type: ")
-    assert not any(words in text for words in ("replaced", "about to elect", "without data loss", "leads again"))
+    assert not any(
+        words in text
+        for words in ("replaced", "about to elect", "without data loss", "eligible to lead", "leads again")
+    )
 
 
 def test_a_partition_that_an_earlier_release_left_without_an_isr_has_a_way_out():

@@ -130,7 +130,7 @@ def test_eligible_leader_replicas(cluster: Cluster) -> None:
     cluster.do(c.SetConfigs(Entity("topic", "t"), (("min.insync.replicas", "2"),)))
     alter(cluster, 1)
     lines = of_partition(cluster)
-    assert "Broker 3: alive, out of sync, can lead without data loss." in lines
+    assert "Broker 3: alive, out of sync, but has all committed records, so it is eligible to lead." in lines
     assert (
         "If broker 1 stops, broker 2 becomes the leader. It can lead without data loss: since it left the ISR, "
         "nothing was acknowledged to producers with acks=all." in lines
@@ -142,7 +142,10 @@ def test_eligible_leader_replicas(cluster: Cluster) -> None:
         "Brokers 1, 2 and 3 can lead without data loss (ELR): they were the last in sync. None of them is available."
         in lines
     )
-    assert "Broker 3: fenced, out of sync, can lead without data loss unless it has crashed." in lines
+    assert (
+        "Broker 3: fenced, out of sync, but has all committed records, so it is eligible to lead unless it has crashed."
+        in lines
+    )
     for broker_id in (1, 3):
         cluster.broker(broker_id, alive=False)
     lines = of_partition(cluster)
@@ -237,7 +240,7 @@ def test_producers_that_are_refused(cluster: Cluster) -> None:
 def test_a_broker_alive_fenced_and_gone(cluster: Cluster) -> None:
     assert of_broker(cluster, 1) == [
         "Broker 1 (b1:9092) is alive: it can lead partitions and be in sync.",
-        "It last changed at some offset.",
+        "Its registration last changed at some offset.",
         "Its session lasts 7 days from each heartbeat, and ends in 7 days if no other heartbeat arrives.",
         "It holds 1 replica, of which 1 leads and 1 is in sync.",
         "Type: PARTITION LIST broker=1",

@@ -13,6 +13,8 @@ from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.leader_election import ANY_LEADER, ElectionType
 from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
+from yakt.controller.warnings import add_warning
+from yakt.image.demotion import is_demoted
 from yakt.image.lookups import find_broker, find_topic
 from yakt.image.partition_table import NOT_PREFERRED, conditions_of
 from yakt.image.state import State
@@ -76,8 +78,18 @@ def elect(state: State, command: ElectPreferredLeaders, context: DecisionContext
         if unavailable:
             pairs["unavailable"] = sorted(unavailable)[:NAMED_BROKERS_MAX]
             pairs["hint"] = f"EXPLAIN broker/{min(unavailable)}"
+            add_warning(pairs, _demotions(state, unavailable))
 
     return Decision(decide(), pairs, may_split=True, is_bulk=True)
+
+
+def _demotions(state: State, skipped: set[int]) -> Iterator[str]:
+    """Name the demoted ones among the skipped brokers, because these may be alive and in sync."""
+    demoted = [str(one) for one in sorted(skipped) if is_demoted(state, one)][:NAMED_BROKERS_MAX]
+    if len(demoted) == 1:
+        yield f"Broker {demoted[0]} is demoted, so elections rank it last until it is promoted."
+    elif demoted:
+        yield f"Brokers {', '.join(demoted)} are demoted, so elections rank them last until they are promoted."
 
 
 def _keys(state: State, topic: str | None) -> Iterator[PartitionKey]:

@@ -175,7 +175,7 @@ async def test_answers_about_an_older_snapshot_speak_of_no_later_offset(rich: Pa
     async with reading(rich) as ask:
         assert (await ask("TIMELINE at=166")).pairs["count"] == 0
         lines = [row.pairs["text"] for row in (await ask("EXPLAIN broker/1 at=166")).rows]
-        assert "It last changed before offset 166." in lines
+        assert "Its registration last changed before offset 166." in lines
 
 
 async def test_the_files_are_read_as_they_were_when_they_were_opened(rich: Path) -> None:

@@ -3,12 +3,13 @@
 from collections.abc import Iterator
 
 from yakt.controller.replaced_disks import emptied_replicas
-from yakt.image.demotion import signs_of
+from yakt.image.demotion import is_demoted, signs_of
 from yakt.image.image import MetadataImage
 from yakt.metadata import errors
+from yakt.metadata.demotion import DEMOTED
 from yakt.metadata.printable import printable
 from yakt.metadata.records import NO_LEADER
-from yakt.metadata.rows import BrokerRow
+from yakt.metadata.rows import BROKER_CONFIG, BrokerRow
 from yakt.queries.explain import degraded
 from yakt.queries.explain.advice import Advice, Finding, Lookup, duration
 from yakt.queries.explain.context import ExplainContext, RefusedBroker
@@ -96,9 +97,12 @@ def _registered(
     else:
         condition = ": it can lead partitions and be in sync" if signs_of(state, row.id) is None else ", but degraded"
         yield Finding(f"{name} is alive{condition}.")
-        since = f"It last changed {changed}."
+        since = f"Its registration last changed {changed}."
     if context.has_log:
         yield Finding(since)
+        for config in state.configs.get((BROKER_CONFIG, str(row.id))) or ():
+            if config.key == DEMOTED and is_demoted(state, row.id):
+                yield Finding(f"It was demoted {context.describe_offset(config.offset)}.")
     yield from refusal
     if row.fenced and not refusal:
         yield from unfencing(state, context, row)

@@ -123,7 +123,9 @@ def _replica(state: MetadataImage, row: PartitionRow, member: int) -> Finding:
         sync = "was in sync last" if member in last_in_sync(row) else sync
         sync += ", has a new directory id"
     elif member in row.elr:
-        sync += ", can lead without data loss" + (" unless it has crashed" if found else "")
+        sync += ", but has all committed records, so it is eligible to lead" + (
+            " unless it has crashed" if found else ""
+        )
     return Finding(f"Broker {member}{shown}: {condition}, {sync}.")
 
 
