@@ -44,6 +44,10 @@ PAY = f"TOPIC CREATE payments.a config.retention.ms={7 * DAY}; "
 HEIR = f"CONFIG SET broker/ log.retention.ms={7 * DAY}; TOPIC CREATE payments.a; "
 OLD = f"!TOPIC CREATE old assignment=[[1,2]] config.retention.ms={60 * DAY}; "
 OFFSETS = "TOPIC CREATE __consumer_offsets replication=1 config.cleanup.policy=compact; "
+PLACED = "TOPIC CREATE payments.a assignment=[[1,2,3]]; "
+WEEK = f"CONFIG SET broker/ log.retention.ms={7 * DAY}; "
+SHORT_ON_4 = f"CONFIG SET broker/4 log.retention.ms={DAY}; "
+TO_4 = "PARTITION REASSIGN payments.a:0 replicas=[4,2,3]"
 CASES = {
     "protected": [
         PAY + "TOPIC DELETE payments.a",
@@ -68,6 +72,10 @@ CASES = {
         "CONFIG SET broker/ log.cleanup.policy=compact; CONFIG SET broker/2 log.cleanup.policy=delete; "
         "TOPIC CREATE payments.a; CONFIG SET broker/ log.retention.ms=1",
         OFFSETS + "TOPIC DELETE __consumer_offsets",
+        WEEK + SHORT_ON_4 + PLACED + TO_4,
+        SHORT_ON_4 + PLACED + TO_4,
+        "CONFIG SET broker/4 log.retention.bytes=1000; " + PLACED + TO_4,
+        "CONFIG SET broker/4 log.cleanup.policy=compact; " + PLACED + TO_4,
     ],
     "min_replication": [
         "TOPIC CREATE a; TOPIC CREATE b replication=2",
@@ -89,6 +97,15 @@ CASES = {
     ],
     "allow_creation": ["TOPIC CREATE x.a; TOPIC CREATE xa", "TOPIC CREATE __y; TOPIC CREATE _ay"],
     "ok": [
+        PLACED + TO_4,
+        WEEK + PLACED + f"CONFIG SET broker/4 log.retention.ms={8 * DAY}; " + TO_4,
+        WEEK + SHORT_ON_4 + PLACED + f"CONFIG SET broker/4 log.retention.ms={7 * DAY}; " + TO_4,
+        WEEK + SHORT_ON_4 + PLACED + f"CONFIG SET topic/payments.a retention.ms={7 * DAY}; " + TO_4,
+        WEEK + SHORT_ON_4 + f"CONFIG SET broker/1 log.retention.ms={DAY}; " + PLACED + TO_4,
+        WEEK + PLACED + "BROKER FENCE 1; BROKER UNREGISTER 1; " + TO_4,
+        SHORT_ON_4 + PLACED + "!CONFIG DELETE broker/4 log.retention.ms; " + TO_4,
+        SHORT_ON_4 + "CONFIG SET broker/ log.cleanup.policy=compact; " + PLACED + TO_4,
+        SHORT_ON_4 + "TOPIC CREATE a assignment=[[1,2,3]]; PARTITION REASSIGN a:0 replicas=[4,2,3]",
         PAY + f"CONFIG SET topic/payments.a retention.ms={30 * DAY} retention.bytes=-1 segment.ms=1000",
         PAY + "CONFIG SET broker/ log.retention.ms=1",
         PAY + "!TOPIC DELETE payments.a",

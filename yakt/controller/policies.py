@@ -39,7 +39,7 @@ from yakt.metadata.records import (
     RemoveTopicRecord,
     TopicRecord,
 )
-from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, TopicRow
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, PartitionRow, TopicRow
 from yakt.metadata.settings import ControllerSettings
 
 PIECE_TOPICS = 2000
@@ -199,6 +199,26 @@ class PolicyJudge:
             before = _lowest_replication(state, _topic_of(state, record))
         if (replication := len(replicas) - len(removing)) < before:
             yield from self._of_size(row.topic, 0, replication)
+        if not row.is_deleted and any(policy.protected for _, policy in self.policies_of(row.topic)):
+            for broker in sorted({*replicas} - {*row.replicas}):
+                yield from self._of_new_broker(state, row, str(broker))
+
+    def _of_new_broker(self, state: State, row: PartitionRow, broker: str) -> Iterator[Violation]:
+        """Judge the defaults that a protected partition would inherit from the broker of a new replica.
+
+        Any replica can become the leader, and followers delete what their leader has deleted. So a default is a change
+        for the worse only if it is worse than that of every present replica.
+        """
+        cleanup_policy = self._in_force(state, {}, row.topic, broker, _CLEANUP_POLICY)
+        for key in _PROTECTED_KEYS:
+            texts = [self._in_force(state, {}, row.topic, str(one), key) for one in (broker, *row.replicas)]
+            new, *present = (None if text is None else meaning_of(key, text) for text in texts)
+            if all(old != new and _can_delete_records(key, old, new, cleanup_policy) for old in present):
+                yield from self._protection(
+                    row.topic,
+                    f"{key} would change from {describe_meaning(present[0])} to {describe_meaning(new)} on broker "
+                    f"{broker}, so first give that broker the default of the present replicas",
+                )
 
     # --- configs ------------------------------------------------------------------------------------------------------
 
