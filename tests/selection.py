@@ -5,11 +5,16 @@ A run is one of three kinds. Tests that are named, by path, `-k`, `-m` or `--las
 `slow` or `external`.
 """
 
+import gc
 import os
 import shutil
 from collections.abc import Generator
 
 import pytest
+
+from tests import costs
+
+pytest.register_assert_rewrite("tests.support")  # before conftest.py imports it
 
 IS_CI = os.environ.get("CI") == "true"
 WORKERS = 2
@@ -42,6 +47,25 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, int, int]:
         option.numprocesses = WORKERS_FOR_ALL if option.all else WORKERS
         option.dist = "loadfile"
     return (yield)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Let a long run say where its time went."""
+    if config.option.all:
+        config.pluginmanager.register(costs.Meter())
+        if not hasattr(config, "workerinput"):
+            config.pluginmanager.register(costs.Summary())
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keep the garbage collector from scanning the modules and tests, all of which live until the end of the run."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(optionalhook=True)
