@@ -2,7 +2,6 @@
 
 import os
 import signal
-import socket
 import subprocess
 import sys
 import urllib.request
@@ -12,6 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+
+from tests.support.sockets import free_ports
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 
@@ -71,14 +72,6 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     name = run(sys.executable, "-c", BUILD, directory / "build", directory / "dist", cwd=ROOT).strip()
     run(pip, "install", f"{directory / 'dist' / name}[http,shell]", cwd=directory)
     return directory / "venv" / "bin"
-
-
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [sock.getsockname()[1] for sock in sockets]
-    for sock in sockets:
-        sock.close()
-    return ports
 
 
 def test_a_node_with_a_written_configuration_the_shell_and_the_swarm(installed: Path, tmp_path: Path) -> None:

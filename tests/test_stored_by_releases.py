@@ -11,7 +11,7 @@ import pytest
 
 from tests.ops.backup.commands import restore, start
 from tests.support import record_given_way
-from tests.support.bad_days import has, health, until, write
+from tests.support.bad_days import ask_until, has, health, write
 from tests.support.cluster import ask, ok, steady
 from tests.support.record_release import ARCHIVES, read
 from tests.support.releases import RELEASES
@@ -121,8 +121,10 @@ async def test_a_majority_that_an_earlier_release_has_stopped_serves_again(case:
         await write(second, "later")
         assert await has(third, "saved")
         await start(cluster, 1)
-        await until(first, "HEALTH", lambda said: not said["ready"] and "second_restore" in said["codes"])
+        await ask_until(first, "HEALTH", lambda said: not said["ready"] and "second_restore" in said["codes"])
         for node in (second, third):
-            said = await until(node, "HEALTH", lambda said: said["ready"] and "other_lineage" in said.get("codes", ()))
+            said = await ask_until(
+                node, "HEALTH", lambda said: said["ready"] and "other_lineage" in said.get("codes", ())
+            )
             assert "second_restore" not in said["codes"]
         await write(third, "beside")

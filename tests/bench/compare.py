@@ -17,7 +17,6 @@ import statistics
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
@@ -32,7 +31,9 @@ import attrs
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 
+from tests.support.polling import eventually  # noqa: E402
 from tests.support.releases import check_out, run_release  # noqa: E402
+from tests.support.sockets import free_ports  # noqa: E402
 from yakt.lab.bench.cluster import Nodes, ask, find_leader, open_nodes, own_cluster, sync_ms  # noqa: E402
 from yakt.lab.bench.workloads import Brokers  # noqa: E402
 from yakt.lab.dev.configs import dev_configs  # noqa: E402
@@ -246,14 +247,6 @@ def load_of(
     return run
 
 
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [sock.getsockname()[1] for sock in sockets]
-    for sock in sockets:
-        sock.close()
-    return ports
-
-
 @contextmanager
 def running(commands: list[list[str]], directory: Path) -> Iterator[list["subprocess.Popen[bytes]"]]:
     """Run the commands, with their output in files, and stop the processes on exit."""
@@ -291,7 +284,7 @@ def etcd(scratch: Path) -> Iterator[tuple[Callable[[], str], list["subprocess.Po
             "--initial-cluster-state new --quota-backend-bytes 8000000000 --log-level error".split()
         )
     with running(commands, directory) as processes:
-        find = partial(wait_for, lambda: etcd_leader(ports[:3]), "etcd")
+        find = partial(eventually, lambda: etcd_leader(ports[:3]))
         find()
         yield find, processes
 
@@ -328,7 +321,7 @@ def zookeeper(scratch: Path) -> Iterator[tuple[Callable[[], str], list["subproce
             ["java", "-Xmx1g", "-cp", classpath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", str(config)]
         )
     with running(commands, directory) as processes:
-        find = partial(wait_for, lambda: zookeeper_leader(ports[:3]), "ZooKeeper")
+        find = partial(eventually, lambda: zookeeper_leader(ports[:3]))
         find()
         yield find, processes
 
@@ -346,16 +339,6 @@ def zookeeper_leader(ports: list[int]) -> str | None:
         if b"Mode: leader" in reply:
             return f"127.0.0.1:{port}"
     return None
-
-
-def wait_for(find: Callable[[], str | None], name: str, seconds: float = 30.0) -> str:
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        found = find()
-        if found is not None:
-            return found
-        time.sleep(0.1)
-    raise SystemExit(f"{name} has no leader after {seconds:g} s")
 
 
 if __name__ == "__main__":

@@ -9,12 +9,13 @@ from pathlib import Path
 
 import attrs
 
-from tests.bench.compare import free_ports, running
+from tests.bench.compare import running
 from tests.bench.signs import ALL_SIGNS
 from tests.kafka.lab.compare import UntunedController
 from tests.kafka.lab.kafka_controller import AT_3_9
 from tests.kafka.lab.tools import running_tools
 from tests.support.releases import run_release
+from tests.support.sockets import free_ports
 from yakt.lab.dev.releases import find_release
 from yakt.ops.setup.certs import make_authority, make_certificates
 

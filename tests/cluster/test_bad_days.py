@@ -7,6 +7,7 @@ import attrs
 import pytest
 
 from tests.support.bad_days import (
+    ask_until,
     has,
     health,
     logged,
@@ -15,7 +16,6 @@ from tests.support.bad_days import (
     set_fault,
     start_nodes,
     three_nodes,
-    until,
     write,
 )
 from tests.support.cluster import ask, ok, steady
@@ -96,7 +96,7 @@ async def test_a_follower_catches_up_over_2_mbit_a_second_and_counts_only_then(t
             await write(leader, f"m{number}", "x" * 30_000)
         if by_snapshot:
             for node in (leader, other):
-                await until(node, "SNAPSHOT CREATE", lambda _: True)
+                await ask_until(node, "SNAPSHOT CREATE", lambda _: True)
             shutil.rmtree(behind.config.node.data)
         set_fault(behind, "link", 250_000)
         await start_nodes(cluster, behind.id)
@@ -126,9 +126,9 @@ async def test_a_small_disk_is_not_filled_by_one_segment_and_health_warns_before
     ) as cluster:
         leader, *_ = await roles(cluster)
         for number in range(100):
-            await until(leader, f"CONFIG SET client-metrics/one metrics={number}{'x' * 30_000}", lambda _: True)
-        await until(leader, "SNAPSHOT CREATE", lambda _: True)
-        await until(leader, "STATUS", lambda said: said["log_start"] > 60)
+            await ask_until(leader, f"CONFIG SET client-metrics/one metrics={number}{'x' * 30_000}", lambda _: True)
+        await ask_until(leader, "SNAPSHOT CREATE", lambda _: True)
+        await ask_until(leader, "STATUS", lambda said: said["log_start"] > 60)
         assert sum(path.stat().st_size for path in leader.config.node.data.rglob("*.log")) < 1_500_000
         set_fault(leader, "free", 150_000)
         await health(leader, ready=True, reason="is nearly full")
@@ -185,7 +185,7 @@ async def test_the_first_node_with_an_empty_disk_does_not_erase_the_two_others(t
             await start_nodes(cluster, 2, 3)
             await health(first, ready=False, reason="has bootstrapped a new cluster")
             await health(second, ready=True, tolerates=0, reason="node 1 has another lineage")
-        await until(first, "STATUS", lambda said: not said["voter"])
+        await ask_until(first, "STATUS", lambda said: not said["voter"])
         for node in (second, third):
             assert await has(node, "w19")
 
@@ -211,5 +211,5 @@ async def test_the_only_copy_of_committed_records_is_kept_when_another_disk_is_r
             await logged(intact, "refuses to truncate its log at offset")
             await health(away, ready=True, tolerates=0, reason="has committed records that the leader lacks")
             assert (await ask(intact, "CONFIG GET client-metrics/precious timeout=500"))[1].kind != "ok"
-            await until(intact, "CONFIG GET client-metrics/precious read=local", lambda said: said["count"] == 1)
+            await ask_until(intact, "CONFIG GET client-metrics/precious read=local", lambda said: said["count"] == 1)
             await cluster.kill(intact.id)

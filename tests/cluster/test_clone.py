@@ -5,7 +5,7 @@ import shutil
 import attrs
 import pytest
 
-from tests.support.bad_days import has, health, logged, roles, start_nodes, until, write
+from tests.support.bad_days import ask_until, has, health, logged, roles, start_nodes, write
 from tests.support.cluster import ok, real_cluster, steady
 from tests.support.releases import SOURCES, check_out, cluster_of_releases
 from yakt.lab.dev.cluster import open_cluster
@@ -40,7 +40,7 @@ async def test_a_clone_of_a_follower_is_named_until_it_is_stopped(tmp_path):
             assert not any(CODE in node.log_path.read_text() for node in nodes), "a restart is not reported"
             await start_nodes(copy, original.id)
             for node in (*nodes, copy.node(original.id)):
-                [text] = duplicates(await until(node, "HEALTH", duplicates))
+                [text] = duplicates(await ask_until(node, "HEALTH", duplicates))
                 assert f"two processes run as node {original.id} with one directory id" in text
                 assert str(original.config.peer.advertised) in text
                 assert str(config.peer.advertised) in text
@@ -71,6 +71,6 @@ async def test_a_clone_of_the_last_release_without_this_check_is_named_by_an_upg
         async with cluster_of_releases([config], elsewhere, {3: earlier}) as copy:
             await start_nodes(cluster, 3)
             await start_nodes(copy, 3)
-            await until(cluster.node(1), "HEALTH", duplicates)
+            await ask_until(cluster.node(1), "HEALTH", duplicates)
         await health(cluster.node(3), ready=True, tolerates=1)
         await write(cluster.node(3), "after")

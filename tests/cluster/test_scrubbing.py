@@ -17,6 +17,7 @@ from tests.support import failing_disk
 from tests.support.bad_days import health
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
 from tests.support.failing_disk import FAULTS, OTHER_DISK_ERRORS, damage, damage_batch, log_files, make_unreadable
+from tests.support.polling import until
 from yakt.config.settings import LogConfig
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs
@@ -31,12 +32,6 @@ SMALL_SEGMENTS = LogConfig(segment_bytes=16_384)
 
 def repeated(first, *others):
     return [first, *(pytest.param(one, marks=pytest.mark.before_release) for one in others)]
-
-
-async def until(condition):
-    with trio.fail_after(HANGS_S):
-        while not await condition():  # noqa: ASYNC110 (another process gives no event)
-            await trio.sleep(0.05)
 
 
 class Nodes:

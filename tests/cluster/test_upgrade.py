@@ -13,7 +13,7 @@ import trio
 
 from tests.checked_load import CheckedLoad
 from tests.ops.backup.commands import start
-from tests.support.bad_days import until
+from tests.support.bad_days import ask_until
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
 from tests.support.releases import RELEASES, SOURCES, check_out, cluster_of_releases, image_hash, run_release
 from tests.support.voters import check_round, voter_configs
@@ -249,7 +249,7 @@ async def test_the_upgrade_can_be_taken_back(tmp_path: Path, tmp_path_factory: p
                     await node.wait_until("down")
                     sources[node.id] = to
                     await start(cluster, node.id)
-                    await until(node, "HEALTH voter=true", lambda said: said["ready"])
+                    await ask_until(node, "HEALTH voter=true", lambda said: said["ready"])
 
         await roll(SOURCES)
         await check_node(second, 101, lambda _: first)

@@ -2,14 +2,14 @@
 
 from pathlib import Path
 
-from tests.support.bad_days import has, health, until
+from tests.support.bad_days import ask_until, has, health
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "troubleshooting.md").read_text(encoding="utf-8")
 
 
 async def reason_with(node, code):
-    said = await until(
+    said = await ask_until(
         node, "HEALTH voter=true" if code == "observer" else "HEALTH", lambda said: code in said.get("codes", ())
     )
     return said["reasons"][said["codes"].index(code)]

@@ -11,7 +11,7 @@ from tests.docs.advice import PAGE, assert_healthy, reason_with
 from tests.node.quorum import three_voters as in_memory
 from tests.ops.backup.commands import recover, stop_all
 from tests.raft.scripted import ScriptedCluster
-from tests.support.bad_days import has, roles, set_fault, start_nodes, three_nodes, until, write
+from tests.support.bad_days import ask_until, has, roles, set_fault, start_nodes, three_nodes, write
 from tests.support.cluster import ok, steady
 from yakt.config.settings import LogConfig
 from yakt.lab.dev.configs import format_config
@@ -73,7 +73,7 @@ async def test_a_node_with_slow_syncs_then_a_second_restore_then_a_full_disk(tmp
         set_fault(node, "sync", 0.11)
         await write(node, "kept")
         await ok(node, "QUORUM TRANSFER timeout=60000")
-        await until(node, "STATUS", lambda said: said["leader"] not in (None, node.id))
+        await ask_until(node, "STATUS", lambda said: said["leader"] not in (None, node.id))
         set_fault(node, "sync", 0)
         await assert_healthy(cluster, "kept")
 

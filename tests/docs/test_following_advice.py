@@ -8,7 +8,7 @@ import pytest
 
 from tests.docs.advice import ROOT, assert_healthy, reason_with
 from tests.ops.backup.commands import recover, stop_all
-from tests.support.bad_days import has, name_voters, roles, start_nodes, three_nodes, until, write
+from tests.support.bad_days import ask_until, has, name_voters, roles, start_nodes, three_nodes, write
 from tests.support.cluster import ask, ok, real_cluster, steady
 from yakt.config.settings import ControllerConfig
 from yakt.lab.dev.configs import format_config
@@ -19,7 +19,7 @@ ALERTS = (ROOT / "tools" / "alerts.yml").read_text(encoding="utf-8")
 
 async def type_advised(node, reason, verb):
     """Type the command `QUORUM verb id=N` of a reason."""
-    await until(node, re.search(rf"QUORUM {verb} id=\d+", reason)[0] + " timeout=60000", lambda _: True)
+    await ask_until(node, re.search(rf"QUORUM {verb} id=\d+", reason)[0] + " timeout=60000", lambda _: True)
 
 
 async def empty(cluster, node):

@@ -5,13 +5,14 @@ import http.client
 import json
 import os
 import signal
-import time
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import attrs
 
+from tests.support.polling import eventually
 from yakt.config.settings import Config
 from yakt.lab.bench import cluster as bench_cluster
 from yakt.lab.dev.cluster import NodeProcess
@@ -151,17 +152,8 @@ class Nodes:
         return until(found)
 
 
-def until(look: Any, timeout: float = 60) -> Any:
-    """What `look` returns, once it is true. It looks at other processes, so there is nothing to wait for but time."""
-    end = time.monotonic() + timeout
-    while True:
-        found = None
-        with contextlib.suppress(OSError, http.client.HTTPException):
-            found = look()
-        if found:
-            return found
-        assert time.monotonic() < end, "what the test waits for did not happen"
-        time.sleep(0.02)
+until = partial(eventually, within_s=60, ignoring=(OSError, http.client.HTTPException))
+"""Polls a node whose HTTP port may be closed."""
 
 
 @contextlib.contextmanager

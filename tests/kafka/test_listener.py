@@ -1,7 +1,6 @@
 """Invalid requests, timeouts and limits. A client that exceeds them must not affect others."""
 
 import contextlib
-from collections.abc import Callable
 
 import msgspec
 import pytest
@@ -13,6 +12,7 @@ from tests.kafka.probes import PRINCIPAL, VERSIONS, is_alive, is_closed
 from tests.logs import capture_logs
 from tests.node.cluster import CLUSTER_ID, parse
 from tests.support.passes import crowd_of_lists
+from tests.support.polling import until
 from yakt import budget
 from yakt.ids import NodeId
 from yakt.kafka import apis, codec, listener
@@ -25,13 +25,6 @@ from yakt.metadata.answers import Answer
 from yakt.node.interface import Traffic
 
 OVER_MEMORY = "the requests and responses of all clients exceed {} bytes, and this client has the largest part"
-
-
-async def wait_until(there: Callable[[], bool]) -> None:
-    """Wait until the server has noticed what happened at a real socket."""
-    with trio.fail_after(60):
-        while not there():
-            await trio.testing.wait_all_tasks_blocked(0.001)
 
 
 async def test_an_incomplete_request_times_out(server: KafkaServer, autojump_clock: trio.testing.MockClock) -> None:
@@ -98,12 +91,12 @@ async def test_the_number_of_connections_is_limited() -> None:
         assert traffic.limits_reached == {"kafka_connections": 1}
         assert (traffic.connections, dict(traffic.requests)) == (2, {("ApiVersions", "OK"): 2})
         await clients[0].stream.aclose()
-        await wait_until(lambda: traffic.connections == 1)
+        await until(lambda: traffic.connections == 1)
         fourth = Client(await trio.testing.open_stream_to_socket_listener(listeners[0]))
         assert (await fourth.ask(apis.API_VERSIONS, 4, VERSIONS)).error_code == 0
         for client in (clients[1], third, fourth):
             await client.stream.aclose()
-        await wait_until(lambda: traffic.connections == 0)
+        await until(lambda: traffic.connections == 0)
         assert traffic.requests["ApiVersions", "OK"] == 3
         nursery.cancel_scope.cancel()
 
@@ -207,9 +200,9 @@ async def test_idle_connections_are_closed_for_new_clients() -> None:
             serve, server.service, listeners, about, KafkaLimits(connections=2, replaceable_after=0.0), traffic
         )
         broker = Client(await trio.testing.open_stream_to_socket_listener(listeners[0]))
-        await wait_until(lambda: traffic.connections == 1)  # connected first, but not idle for the longest time
+        await until(lambda: traffic.connections == 1)  # connected first, but not idle for the longest time
         silent = await trio.testing.open_stream_to_socket_listener(listeners[0])
-        await wait_until(lambda: traffic.connections == 2)
+        await until(lambda: traffic.connections == 2)
         assert (await broker.ask(apis.API_VERSIONS, 4, VERSIONS)).error_code == 0
         another = Client(await trio.testing.open_stream_to_socket_listener(listeners[0]))
         assert (await another.ask(apis.API_VERSIONS, 4, VERSIONS)).error_code == 0

@@ -7,7 +7,7 @@ import attrs
 import trio
 
 from tests.support import failing_disk
-from tests.support.cluster import HANGS_S, ask, ok, steady
+from tests.support.cluster import ask, ok, steady
 from yakt.config.settings import LogConfig
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs
@@ -106,16 +106,6 @@ def flip_write(node, number):
     text = f"write-{number:02}".encode()
     [path] = [path for path in log_files(node, "log") if text in path.read_bytes()]
     damage(node, path, "flip", path.read_bytes().index(text))
-
-
-async def logged(node, text):
-    """Wait for a line of the node's own log that contains `text`, and return it."""
-    with trio.move_on_after(HANGS_S):
-        while True:
-            if lines := [line for line in node.log_path.read_text().splitlines() if text in line]:
-                return lines[-1]
-            await trio.sleep(0.05)
-    raise AssertionError(f"node {node.id} has not logged {text!r}:\n{node.log_path.read_text()}")
 
 
 async def check_whole(node):

@@ -22,13 +22,13 @@ from tests.repair.processes import (
     damage,
     flip_write,
     log_files,
-    logged,
     make_template,
     reset,
     start,
     stop,
     write,
 )
+from tests.support.bad_days import logged
 from tests.support.cluster import HANGS_S, ask, leader_of, ok
 from tests.support.failing_disk import OTHER_DISK_ERRORS
 from tests.support.releases import SOURCES, check_out, run_release

@@ -22,6 +22,7 @@ from tests.logs import capture_logs
 from tests.node.client import make_client
 from tests.node.cluster import Cluster, parse
 from tests.support.cluster import HANGS_S, steady
+from tests.support.polling import until
 from yakt.config.settings import LogConfig, TlsConfig
 from yakt.errors import StorageError
 from yakt.http import listener as http
@@ -160,11 +161,6 @@ class Fault:
         await until(lambda: self.calls and set(self.calls).isdisjoint(failed))
 
 
-async def until(condition):
-    while not condition():  # noqa: ASYNC110 (the node has no event for it)
-        await trio.sleep(0.01)
-
-
 async def exchange(address, request):
     """The first bytes of the answer; nothing if the connection fails."""
     with suppress(OSError, trio.BrokenResourceError):
@@ -175,8 +171,7 @@ async def exchange(address, request):
 
 
 async def until_answered(address, request, expected):
-    while expected not in await exchange(address, request):  # noqa: ASYNC110 (a client has to try)
-        await trio.sleep(0.02)
+    await until(lambda: exchange(address, request), lambda answer: expected in answer)
 
 
 @asynccontextmanager

@@ -1,6 +1,6 @@
 """A running node and the files of its certificate: what replaces the one in use, and what is said about it."""
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -11,6 +11,7 @@ import trio
 
 from tests.logs import capture_logs
 from tests.support.company import Issued, company_config, mount, new_root
+from tests.support.polling import until
 from yakt.ids import NodeId
 from yakt.net.credentials import Credentials
 from yakt.net.node_certificate import Files
@@ -42,11 +43,6 @@ async def running(keeper: CertificateKeeper) -> AsyncIterator[list[dict[str, Any
             nursery.start_soon(keeper.run)
             yield lines
             nursery.cancel_scope.cancel()
-
-
-async def until(holds: Callable[[], object]) -> None:
-    while not holds():  # noqa: ASYNC110  # the keeper looks at its files in the same way
-        await trio.sleep(0.01)
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ import attrs
 import pytest
 import trio
 
+from tests.support.bad_days import logged
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
 from tests.support.company import Issued, mount, new_root
 from tests.support.voters import voter_configs
@@ -55,11 +56,6 @@ def is_served(connection: ssl.SSLSocket, listener: str) -> bool:
     except OSError:
         return False
     return bool(answer)
-
-
-async def logged(node: NodeProcess, text: str) -> None:
-    while text not in node.log_path.read_text():  # noqa: ASYNC110
-        await trio.sleep(0.05)
 
 
 async def let_lead(node: NodeProcess) -> None:

@@ -3,11 +3,10 @@
 from contextlib import asynccontextmanager
 
 import attrs
-import pytest
-import trio
 
 from tests.support import bad_machine
-from tests.support.cluster import HANGS_S, ask
+from tests.support.cluster import ask
+from tests.support.polling import until
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, format_config
 
@@ -27,40 +26,39 @@ async def start_nodes(cluster, *node_ids):
         await cluster.wait_serving(*node_ids)
 
 
-async def until(node, line, is_right):
+async def ask_until(node, line, is_right):
     """Ask until the last line of the reply is right, and return its pairs."""
-    with trio.move_on_after(HANGS_S):
-        while True:
-            _, end = await ask(node, line)
-            if end.kind == "ok" and is_right(end.pairs):
-                return end.pairs
-            await trio.sleep(0.05)
-    pytest.fail(f"node {node.id}: {line}: {end}\n{node.log_path.read_text()[-3000:]}")
+    _, end = await until(lambda: ask(node, line), lambda reply: reply[1].kind == "ok" and is_right(reply[1].pairs))
+    return end.pairs
 
 
 async def health(node, *, reason="", **wanted):
     """Wait until HEALTH has these values, and a reason with these words."""
-    return await until(node, "HEALTH", lambda said: wanted.items() <= said.items() and reason in str(said["reasons"]))
+    return await ask_until(
+        node, "HEALTH", lambda said: wanted.items() <= said.items() and reason in str(said["reasons"])
+    )
 
 
 async def logged(node, words):
-    with trio.fail_after(HANGS_S):
-        while words not in node.log_path.read_text():  # noqa: ASYNC110 - another process writes the file
-            await trio.sleep(0.05)
+    """Wait for a line of the node's own log that contains `words`, and return the last such line."""
+    text = await until(node.log_path.read_text, lambda text: words in text)
+    return [line for line in text.splitlines() if words in line][-1]
 
 
 async def write(node, name, value="1"):
-    await until(node, f"CONFIG SET client-metrics/{name} metrics={value} request={name} timeout=20000", lambda _: True)
+    await ask_until(
+        node, f"CONFIG SET client-metrics/{name} metrics={value} request={name} timeout=20000", lambda _: True
+    )
 
 
 async def has(node, name):
-    return (await until(node, f"CONFIG GET client-metrics/{name}", lambda _: True))["count"] == 1
+    return (await ask_until(node, f"CONFIG GET client-metrics/{name}", lambda _: True))["count"] == 1
 
 
 async def roles(cluster):
     """The leader and the two followers of a whole cluster."""
     await health(cluster.node(1), tolerates=1)
-    leader = (await until(cluster.node(1), "STATUS", lambda said: said["leader"]))["leader"]
+    leader = (await ask_until(cluster.node(1), "STATUS", lambda said: said["leader"]))["leader"]
     return sorted(cluster.nodes.values(), key=lambda node: node.id != leader)
 
 

@@ -9,7 +9,8 @@ import io
 import json
 
 from tests.lab.broker.records import encoded
-from tests.lab.broker.wire import Wire, eventually
+from tests.lab.broker.wire import Wire
+from tests.support.polling import eventually
 from yakt import cli
 from yakt.kafka import apis
 from yakt.kafka.messages import replicas, security, topics

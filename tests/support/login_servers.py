@@ -16,7 +16,7 @@ import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
-from tests.lab.broker.wire import eventually
+from tests.support.polling import eventually
 
 SECRET = "hunter2+secret"
 """Every password in these tests starts with hunter2, so that one search finds any in the output."""

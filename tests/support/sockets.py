@@ -1,4 +1,4 @@
-"""Bytes to a node that runs as a process, without Trio."""
+"""Sockets without Trio, for servers that run as processes."""
 
 import socket
 
@@ -11,3 +11,12 @@ def exchange(port: int, data: bytes) -> bytes:
         sock.sendall(data)
         sock.shutdown(socket.SHUT_WR)
         return replies.read()
+
+
+def free_ports(count: int) -> list[int]:
+    """Ports on which nothing listens now."""
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [sock.getsockname()[1] for sock in sockets]
+    for sock in sockets:
+        sock.close()
+    return ports

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab.broker.benchmark import children_of
-from tests.lab.broker.wire import WAIT_S, eventually
+from tests.lab.broker.wire import WAIT_S
+from tests.support.polling import eventually
 from tests.testing.child_pytest import run_pytest
 from yakt.errors import RefusedError
 from yakt.lab.broker.config import FIXED_SETTINGS, SETTINGS

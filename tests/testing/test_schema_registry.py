@@ -14,7 +14,8 @@ from pathlib import Path
 import pytest
 
 from tests.kafka.lab import registry
-from tests.lab.broker.wire import WAIT_S, eventually
+from tests.lab.broker.wire import WAIT_S
+from tests.support.polling import eventually
 from yakt.errors import ConfigError
 from yakt.testing import KafkaCluster
 

@@ -32,6 +32,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from tests.kafka.lab.kafka_controller import AT_3_9, KafkaController
 from tests.kafka.lab.tools import Tools, running_tools
+from tests.support.polling import until
 from yakt.config.settings import Config
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
@@ -190,11 +191,11 @@ async def measure(quorum_under_test: MeasuredQuorum, size: Size, say: Callable[[
         acks, creations = [], []
         for _ in range(size.rounds):
             with Load(quorum_under_test.bootstrap, "gaps") as load:
-                await _wait_for(lambda load=load: len(load.creations) >= 20 and len(load.acks) >= 200)  # type: ignore[misc]
+                await until(lambda load=load: len(load.creations) >= 20 and len(load.acks) >= 200)  # type: ignore[misc]
                 leader = await quorum_under_test.leader()
                 at = time.monotonic()
                 await hit(leader)
-                await _wait_for(lambda load=load, at=at: _count_since(load.creations, at) >= 20)  # type: ignore[misc]
+                await until(lambda load=load, at=at: _count_since(load.creations, at) >= 20)  # type: ignore[misc]
             acks.append(largest_gap(load.acks, at))
             creations.append(largest_gap(load.creations, at))
             leader.start(quorum_under_test.nursery)
@@ -228,13 +229,6 @@ async def _create(admin: AdminClient, topics: list[NewTopic]) -> None:
         await trio.to_thread.run_sync(future.result)
 
 
-async def _wait_for(holds: Callable[[], bool]) -> None:
-    """Wait until `holds()` is true. The threads have no way to notify Trio."""
-    with trio.fail_after(120):
-        while not holds():  # noqa: ASYNC110
-            await trio.sleep(0.05)
-
-
 def _count_since(moments: Sequence[float], since: float) -> int:
     return sum(moment > since for moment in moments)
 
@@ -248,7 +242,7 @@ async def _registered_to_unfenced(broker: BrokerProcess) -> float:
     moments = []
     for words in ("Successfully registered broker", "The broker has been unfenced"):
         line = re.compile(_STAMP + words, re.MULTILINE)
-        await _wait_for(lambda line=line: line.search(broker.log_path.read_text()) is not None)  # type: ignore[misc]
+        await until(lambda line=line: line.search(broker.log_path.read_text()) is not None)  # type: ignore[misc]
         found = line.search(broker.log_path.read_text())
         assert found is not None
         moments.append(datetime.strptime(found[1], "%Y-%m-%d %H:%M:%S,%f"))  # noqa: DTZ007 - only the difference is used

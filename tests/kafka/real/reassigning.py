@@ -2,10 +2,10 @@
 
 import json
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
-from typing import Any
 
 import attrs
 import trio
@@ -13,6 +13,7 @@ import trio
 from tests.kafka.lab import load
 from tests.kafka.lab.tools import Tools
 from tests.ops.reassign.clusters import arguments
+from tests.support.polling import until
 from yakt.config.settings import Config
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.own_command import yakt_command
@@ -80,7 +81,7 @@ class Scene:
 
         for broker in self.brokers.values():
             if broker.state == "serving":
-                await eventually(is_shown, broker)
+                await until(partial(is_shown, broker))
 
     async def wait_applied(self, name: str) -> None:
         """Wait until the cluster is as a plan file wants it, and the producer has written to it in that state."""
@@ -104,13 +105,6 @@ class Scene:
             for resource, configs in found.items()
         }
         return {resource: values for resource, values in own.items() if values} == EARLIER_THROTTLES
-
-
-async def eventually(holds: Callable[..., Awaitable[object]], *words: Any) -> None:
-    """Brokers tell of no change, so they are asked again and again."""
-    with trio.fail_after(WAIT_S):
-        while not await holds(*words):  # noqa: ASYNC110
-            await trio.sleep(0.1)
 
 
 @asynccontextmanager

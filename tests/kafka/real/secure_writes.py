@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 from tests.kafka.lab import checks, load
-from tests.kafka.real.polling import wait_until
 from tests.kafka.real.secure_cluster import PASSWORDS
+from tests.support.polling import eventually
 
 PARTITIONS = 6
 MECHANISM = "SCRAM-SHA-512"
@@ -40,7 +40,7 @@ def checked_writes(cluster, certs, more=()):
 
     def wait_acknowledgements():
         before = len(results.acknowledged)
-        wait_until(lambda: len({one for one, _ in list(results.acknowledged.values())[before:]}) == PARTITIONS)
+        eventually(lambda: len({one for one, _ in list(results.acknowledged.values())[before:]}) == PARTITIONS)
 
     def wait_writes():
         wait_acknowledgements()  # These may have been under way already.

@@ -11,9 +11,9 @@ import pytest
 from tests.kafka.lab import checks, load
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
-from tests.kafka.real.polling import wait_until
 from tests.ops.roll.rolls import Rolls
 from tests.support.cluster import steady
+from tests.support.polling import eventually
 from yakt.lab.dev import processes
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.ops.setup.certs import make_authority, make_certificates
@@ -87,7 +87,7 @@ def writing(cluster, topic):
     with ThreadPoolExecutor() as threads:
         writer = threads.submit(load.write, cluster.bootstrap, topic, "p", 30, results, stop)
         try:
-            wait_until(lambda: results.acknowledged)
+            eventually(lambda: results.acknowledged)
             yield results
         finally:
             stop.set()
@@ -138,7 +138,7 @@ def test_a_broker_that_returns_without_a_disk_stops_the_roll(tls_cluster, rolls)
     cluster = tls_cluster
     cluster.ask("TOPIC CREATE single assignment=[[11],[11],[11],[11]]")
     with writing(cluster, "single") as results:
-        wait_until(lambda: len({partition for partition, _ in list(results.acknowledged.values())}) == 4)
+        eventually(lambda: len({partition for partition, _ in list(results.acknowledged.values())}) == 4)
     lost = min(cluster.broker(11).data[1].glob("single-*")).name.replace("-", ":")
     rolls.start("--only", "brokers", "--except-unavoidable")
     restart_next(rolls, restart_with(cluster, RIGHT, lambda broker: setattr(broker, "log_dirs", 1)))

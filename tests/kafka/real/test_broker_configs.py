@@ -9,9 +9,8 @@ from tests.controller.cluster import Cluster
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.releases import NEWEST, OLDEST
 from tests.kafka.real.broker_configs import BROKER, DAY_MS, LIST, PASSWORD, ask_broker, described
-from tests.kafka.real.polling import wait_until
 from tests.lab.broker.records import encoded, gzipped
-from tests.lab.broker.wire import eventually
+from tests.support.polling import eventually
 from yakt.controller.broker_configs import check_change
 from yakt.errors import RefusedError
 from yakt.kafka import apis
@@ -199,11 +198,11 @@ def test_a_mistyped_retention_is_refused_and_old_records_survive(alone):
         for witness in ("first", "second"):
             alone.ask(f"TOPIC CREATE {witness} partitions=1 config.retention.ms={7 * DAY_MS}")
             write_old(witness)
-            wait_until(lambda witness=witness: offsets(witness) == (100, 100))
+            eventually(lambda witness=witness: offsets(witness) == (100, 100))
         assert offsets("kept") == (0, 100)
 
         # The warning tells the truth: without the value, the same records are deleted.
         assert "from 30 days to 7 days" in alone.ask("CONFIG DELETE broker/ log.retention.ms").pairs["warning"]
-        wait_until(lambda: offsets("kept") == (100, 100))
+        eventually(lambda: offsets("kept") == (100, 100))
     finally:
         consumer.close()

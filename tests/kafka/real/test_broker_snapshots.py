@@ -6,8 +6,8 @@ import pytest
 
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.releases import BEFORE_RELEASE, BETWEEN, NEWEST, OLDEST
-from tests.kafka.real.polling import wait_until
 from tests.kafka.real.restoring import NODES, restore
+from tests.support.polling import eventually
 from yakt import cli
 from yakt.logfiles.state import load_image
 from yakt.metadata.config_keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
@@ -50,9 +50,9 @@ def test_a_brokers_snapshot_with_every_config_is_verified_and_restored(kafka_too
         def snapshots_after(offset, directory=log):
             return sorted(one for one in directory.glob("*.checkpoint") if int(one.name[:20]) > offset)
 
-        wait_until(lambda: snapshots_after(configured))
+        eventually(lambda: snapshots_after(configured))
         changed = cluster.ask("CONFIG SET topic/orders retention.ms=777000").pairs["offset"]
-        wait_until(lambda: len(snapshots_after(changed)) > 1)  # By then, the leader has stored its next hash.
+        eventually(lambda: len(snapshots_after(changed)) > 1)  # By then, the leader has stored its next hash.
         for node_id in NODES:
             cluster.kill(node_id)
         cluster.pause(11)

@@ -12,7 +12,7 @@ from tests.kafka.fake.broker import ANONYMOUS
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.releases import NEWEST
 from tests.kafka.real.broker_configs import BROKER, DAY_MS, described
-from tests.kafka.real.polling import wait_until
+from tests.support.polling import eventually
 from yakt.kafka import apis, codec
 from yakt.kafka.messages import configs as wire
 from yakt.kafka.messages.connections import EnvelopeRequest
@@ -54,7 +54,7 @@ def count_after_retention(cluster, topic):
         for _ in range(2):
             witness = f"witness{next(WITNESSES)}"
             write_old(cluster, witness, f"config.retention.ms={DAY_MS}")
-            wait_until(lambda witness=witness: records(witness) == 0)
+            eventually(lambda witness=witness: records(witness) == 0)
         return records(topic)
 
 

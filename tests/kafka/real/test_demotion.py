@@ -9,8 +9,8 @@ from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.hanging_disk import HangingDisk, skip_unless_disks_can_hang
 from tests.kafka.lab.records import Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, EACH_BROKER, NEWEST
-from tests.kafka.real.polling import wait_until
 from tests.kafka.real.restoring import NODES, restore
+from tests.support.polling import eventually
 from yakt import cli
 from yakt.logfiles.state import load_image
 
@@ -56,7 +56,7 @@ def test_a_demotion_survives_a_restore_from_a_brokers_snapshot_and_log(kafka_too
         cluster.ask("TOPIC CREATE orders assignment=[[11,12]]")
         records.produce("orders")
         disk.hang()  # The broker's sign is in the log, but Kafka leaves it out of its snapshots.
-        wait_until(lambda: cluster.ask("BROKER SHOW 11").rows[0].pairs.get("signs"))
+        eventually(lambda: cluster.ask("BROKER SHOW 11").rows[0].pairs.get("signs"))
         demoted = cluster.ask("BROKER DEMOTE 11").pairs["offset"]
 
         def snapshots_after(offset, directory=broker.data[0]):
@@ -64,9 +64,9 @@ def test_a_demotion_survives_a_restore_from_a_brokers_snapshot_and_log(kafka_too
                 one for one in directory.glob("__cluster_metadata-0/*.checkpoint") if int(one.name[:20]) > offset
             )
 
-        wait_until(lambda: snapshots_after(demoted))
+        eventually(lambda: snapshots_after(demoted))
         changed = cluster.ask("CONFIG SET topic/orders retention.ms=777000").pairs["offset"]
-        wait_until(lambda: (load_image(broker.data[0]).hash_agreed_offset or 0) > changed)
+        eventually(lambda: (load_image(broker.data[0]).hash_agreed_offset or 0) > changed)
         for node_id in NODES:
             cluster.kill(node_id)
         disk.heal()

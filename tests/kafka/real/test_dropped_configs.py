@@ -9,7 +9,7 @@ from tests.kafka.lab.cluster import WAIT_S, ask
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST
 from tests.kafka.real.kafka_quorum import KafkaQuorum
-from tests.kafka.real.polling import wait_until
+from tests.support.polling import eventually
 from tests.support.releases import SOURCES, check_out, cluster_of_releases
 from yakt import cli
 from yakt.client.trio_client import open_client
@@ -41,7 +41,7 @@ async def lead(cluster, node_id):
             pass
         changed = await ask_node(cluster, node_id, f"CONFIG SET topic/t retention.ms={next(RETENTIONS_MS)}")
         data, offset = cluster.node(node_id).config.node.data, changed.pairs["offset"]
-        await trio.to_thread.run_sync(wait_until, lambda: load_image(data).hash_agreed_offset > offset)
+        await trio.to_thread.run_sync(eventually, lambda: load_image(data).hash_agreed_offset > offset)
         await ask_node(cluster, node_id, "CONFIG DELETE topic/t retention.ms")  # This commits the hash.
     return [one for one in cluster.nodes if "configs_dropped" in str((await ask_node(cluster, one, "HEALTH")).pairs)]
 

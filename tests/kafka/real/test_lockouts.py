@@ -8,8 +8,8 @@ import pytest
 
 from tests.kafka.lab.cluster import SESSION_MS, running_cluster
 from tests.kafka.lab.releases import OLDEST_AND_NEWEST
-from tests.kafka.real.polling import wait_until
 from tests.kafka.real.secure_cluster import PASSWORDS, User, for_known_users, secure_broker
+from tests.support.polling import eventually
 from yakt.net.address import Address
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -48,8 +48,8 @@ def test_a_broker_stays_unfenced_until_its_credential_is_deleted(kafka_tools, ve
             assert admin.run("get-offsets", "--topic", topic).out.split() == [f"{topic}:0:1"]
             assert cluster.ask("HISTORY broker/11").rows == history
 
-        wait_until(lambda: cluster.ask("QUORUM TRANSFER to=3").pairs["leader"] == 3)
-        wait_until(lambda: f"node 3 (advertised as {closed_port}) handed over" in str(cluster.ask("HEALTH").pairs))
+        eventually(lambda: cluster.ask("QUORUM TRANSFER to=3").pairs["leader"] == 3)
+        eventually(lambda: f"node 3 (advertised as {closed_port}) handed over" in str(cluster.ask("HEALTH").pairs))
         assert "no broker has reached it" in cluster.processes.node(3).log_path.read_text()
         check_serving("after-handover")
 

@@ -12,9 +12,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.kafka.lab.combined import CLUSTER_ID
 from tests.kafka.lab.releases import BEFORE_RELEASE, OLDEST, OLDEST_KRAFT
-from tests.kafka.real.polling import wait_until
 from tests.kafka.real.reassigning import WAIT_S
 from tests.ops.roll.rolls import Rolls
+from tests.support.polling import eventually
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.configs import dev_configs, for_brokers
@@ -97,7 +97,7 @@ def knows_the_cluster(settings):
 
 def create_topics(bootstrap):
     settings = {"bootstrap.servers": bootstrap, "log_level": 0}
-    wait_until(lambda: knows_the_cluster(settings))
+    eventually(lambda: knows_the_cluster(settings))
     admin, producer = AdminClient(settings), Producer(settings)
     topics = [NewTopic("orders", 1, replica_assignment=[[12, 11]]), NewTopic("single", 1, replica_assignment=[[12]])]
     for name, future in admin.create_topics(topics).items():

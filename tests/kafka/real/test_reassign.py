@@ -6,6 +6,7 @@ Starting a cluster costs more than everything else, so each cluster goes through
 import json
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -17,16 +18,9 @@ from tests.kafka.lab import checks, load
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.lab.tools import Tools
-from tests.kafka.real.reassigning import (
-    EARLIER_THROTTLES,
-    SESSION_MS,
-    TOPIC,
-    WAIT_S,
-    Scene,
-    eventually,
-    writing,
-)
+from tests.kafka.real.reassigning import EARLIER_THROTTLES, SESSION_MS, TOPIC, WAIT_S, Scene, writing
 from tests.ops.reassign.clusters import arguments
+from tests.support.polling import until
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
@@ -92,7 +86,7 @@ async def fill_the_new_broker(scene: Scene) -> None:
         partitions = (await scene.admin.metadata([TOPIC])).topics[TOPIC].partitions
         return sorted(one.leader for one in partitions.values()) == [11, 11, 12, 12, 13, 13]
 
-    await eventually(all_preferred_leaders_lead)
+    await until(all_preferred_leaders_lead)
 
 
 async def drain_a_broker(scene: Scene) -> None:
@@ -131,7 +125,7 @@ async def notice_a_cordon(scene: Scene) -> None:
         [directory] = (await scene.admin.describe_log_dirs({13: ()}))[13]
         return directory.is_cordoned
 
-    await eventually(is_shown)
+    await until(is_shown)
     assert "broker 13 is cordoned" in await scene.reassign("plan", "unused.json", "--balance")
 
     async def shows_the_cordon(source: Callable[[Any], Any], place: object) -> bool:
@@ -139,8 +133,8 @@ async def notice_a_cordon(scene: Scene) -> None:
         return [broker.id for broker in found.brokers if broker.is_cordoned] == [13]
 
     if scene.node is not None:
-        await eventually(shows_the_cordon, assignment_of_cluster, arguments("--server", scene.node.line.listen))
-        await eventually(shows_the_cordon, assignment_of_files, scene.node.node.data)
+        await until(partial(shows_the_cordon, assignment_of_cluster, arguments("--server", scene.node.line.listen)))
+        await until(partial(shows_the_cordon, assignment_of_files, scene.node.node.data))
 
 
 async def replace_a_stopped_broker(scene: Scene) -> None:
@@ -151,7 +145,7 @@ async def replace_a_stopped_broker(scene: Scene) -> None:
         async with open_admin(arguments("--bootstrap-server", scene.bootstrap)) as admin:
             return 13 not in (await admin.metadata(())).brokers
 
-    await eventually(is_fenced)
+    await until(is_fenced)
     assert "moves=0 " in await scene.reassign("plan", "leaders.json", "--leaders")
     assert "moves=6 " in await scene.reassign("plan", "dead.json", "--drain", "13")
     await scene.reassign("apply", "dead.json", "--throttle", "10MiB")
@@ -175,16 +169,16 @@ async def test_replicas_move_and_every_acknowledged_record_stays(
             for resource, values in EARLIER_THROTTLES.items()
         }
         assert await scene.admin.alter_configs(earlier) == {}
-        await eventually(scene.has_only_earlier_throttles)
+        await until(scene.has_only_earlier_throttles)
         async with writing(scene):
             await fill_the_new_broker(scene)
             await drain_a_broker(scene)
             await exchange_files_with_kafkas_tool(scene)
             if version == NEWEST:
                 await notice_a_cordon(scene)
-            await eventually(scene.has_only_earlier_throttles)
+            await until(scene.has_only_earlier_throttles)
             await replace_a_stopped_broker(scene)
-        await eventually(scene.has_only_earlier_throttles)
+        await until(scene.has_only_earlier_throttles)
         assert list((await scene.admin.metadata()).topics) == [TOPIC]
         read = await trio.to_thread.run_sync(load.read_all, scene.bootstrap, TOPIC)
     print(f"{len(scene.results.acknowledged)} records were acknowledged, and {len(read)} read back")

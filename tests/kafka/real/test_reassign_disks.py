@@ -9,6 +9,7 @@ import re
 import shutil
 import subprocess
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from functools import partial
 
 import pytest
 import trio
@@ -17,8 +18,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.kafka.lab import checks, load
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST_AND_NEWEST
-from tests.kafka.real.reassigning import LISTS, RATES, SESSION_MS, TOPIC, WAIT_S, Scene, eventually, writing
+from tests.kafka.real.reassigning import LISTS, RATES, SESSION_MS, TOPIC, WAIT_S, Scene, writing
 from tests.ops.reassign.clusters import arguments
+from tests.support.polling import until
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.configs import dev_configs, for_brokers
@@ -91,7 +93,7 @@ async def running(tools, directory, disks):
         async def are_listed():
             return len((await admin.metadata(())).brokers) == 3
 
-        await eventually(are_listed)
+        await until(are_listed)
         yield Scene(brokers, tools, admin, directory, None)
 
 
@@ -122,7 +124,7 @@ async def create(scene, topic, assignment, sizes=(), configs=None):
     client = client_of(AdminClient, scene)
     new = NewTopic(topic, len(assignment), replica_assignment=assignment, config=configs or {})
     await trio.to_thread.run_sync(client.create_topics([new])[topic].result)
-    await eventually(exists)
+    await until(exists)
     await trio.to_thread.run_sync(fill)
 
 
@@ -130,7 +132,7 @@ async def delete_topics(scene):
     client = client_of(AdminClient, scene)
     for future in client.delete_topics(list((await scene.admin.metadata()).topics)).values():
         await trio.to_thread.run_sync(future.result)
-    await eventually(holds_at_most, scene, dict.fromkeys(scene.brokers, 1))
+    await until(partial(holds_at_most, scene, dict.fromkeys(scene.brokers, 1)))
 
 
 async def holds_at_most(scene, limits):
@@ -205,7 +207,7 @@ async def apply_the_rollback_file_of_kafkas_tool(scene):
     said = await scene.tool("reassign-partitions", "--execute", "--reassignment-json-file", move)
     [rollback] = (line for line in said.splitlines() if line.startswith("{"))
     assert scene.tools.release.version != NEWEST or str(scene.brokers[13].data[1]) in rollback
-    await eventually(holds_at_most, scene, {13: 71})
+    await until(partial(holds_at_most, scene, {13: 71}))
     (scene.directory / "rollback.json").write_text(rollback)
     await scene.reassign("apply", "rollback.json", "--throttle", "none")
     assert used(scene, 13) == pytest.approx([70, 40], abs=1)
@@ -217,7 +219,7 @@ async def cancel_a_copy_that_outgrows_its_disk(scene):
     move = write_move(scene, "growing", [12])
 
     async def produce_once_it_moves():
-        await eventually(scene.admin.list_reassignments)
+        await until(scene.admin.list_reassignments)
         async with producing(scene, "growing", 2):
             await has_ended.wait()
 
@@ -227,7 +229,7 @@ async def cancel_a_copy_that_outgrows_its_disk(scene):
         said = await scene.reassign("apply", move, "--throttle", "1MiB", status=5)
         has_ended.set()
     assert re.search("will be 90% full.*was cancelled.*would pass --max-disk-use 95", said, re.DOTALL)
-    await eventually(holds_at_most, scene, {12: 41})
+    await until(partial(holds_at_most, scene, {12: 41}))
     assert ((await state_of(scene, "growing")).replicas, scene.brokers[12].state) == ((11,), "serving")
     assert "create a new plan" in await scene.reassign("apply", move, "--throttle", "1MiB", status=1)
 
@@ -251,7 +253,7 @@ async def balance_bytes_under_a_producer(scene):
     planned = {int(one): int(size) for one, size in re.findall(r"id=(\d+) .* stored=\[\d+,(\d+)\]", said)}
     mean = sum(planned.values()) / sum(map(sum, DISKS.values()))
     assert [planned[one] / sum(DISKS[one]) for one in DISKS] == pytest.approx([mean] * 3, rel=0.05)
-    await eventually(holds_at_most, scene, {one: size / MIB + 3 for one, size in planned.items()})
+    await until(partial(holds_at_most, scene, {one: size / MIB + 3 for one, size in planned.items()}))
     read = await trio.to_thread.run_sync(load.read_all, scene.bootstrap, TOPIC)
     print(f"{len(scene.results.acknowledged)} records were acknowledged, and {len(read)} read back")
     assert (checks.check_results(scene.results, read), scene.results.refused) == ([], {})
@@ -268,7 +270,7 @@ async def work_while_a_broker_is_down(scene):
     async def is_fenced():
         return 13 not in (await scene.admin.metadata(())).brokers
 
-    await eventually(is_fenced)
+    await until(is_fenced)
     await scene.reassign("plan", "demote.json", "--demote", "12")
     await scene.reassign("apply", "demote.json", "--throttle", "none")
     assert [(await state_of(scene, topic)).leader for topic in ("demoted", "usurped")] == [11, 11]
@@ -305,9 +307,9 @@ async def test_a_volume_with_several_directories_does_not_fill_when_other_data_a
         return len(await scene.admin.list_reassignments()) == 4
 
     async def add_other_data():
-        await eventually(copies_run)
+        await until(copies_run)
         (tmp_path / "volume13" / "other").write_bytes(bytes(85 * MIB))
-        await eventually(have_two_ended)
+        await until(have_two_ended)
         # The cancellations have come while each copy alone would still have fitted. Now the others may hurry.
         assert used(scene, 13)[0] < 150
         rates = [ConfigChange(key, Operation.SET, str(100 * MIB)) for key in RATES]
@@ -360,10 +362,10 @@ async def go_around_a_failed_directory(scene):
         return any(one.is_failed for one in (await scene.admin.describe_log_dirs({13: ()}, with_failed=True))[13])
 
     await apply_until(scene, "moving=1", move, "--throttle", "1MiB")
-    await eventually(targets)
+    await until(targets)
     with suppress(OSError):
         ((await targets())[0] / "filler").write_bytes(bytes(100 * MIB))
-    await eventually(has_failed)
+    await until(has_failed)
     await apply_until(
         scene, "has failed: run cancel, and create a new plan with --avoid 13", move, "--throttle", "1MiB"
     )

@@ -12,8 +12,8 @@ from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.records import RECORDS, Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.real.advice import explain, type_the_only_write, wait_for_isr
-from tests.lab.broker.wire import eventually
 from tests.support.diverged_logs import elect_with_yakt, explain_at
+from tests.support.polling import eventually
 from yakt.ids import format_uuid
 from yakt.logfiles.state import load_image
 

@@ -5,12 +5,12 @@ import pytest
 
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.releases import SHARED
-from tests.kafka.real.polling import wait_until
 from tests.kafka.real.secure_cluster import User, for_known_users, secure_broker
 from tests.kafka.real.secure_writes import MECHANISM, PARTITIONS, add_users, checked_writes
 from tests.ops.roll.rolls import Rolls
 from tests.support import failing_disk, held_repair
 from tests.support.cluster import steady
+from tests.support.polling import eventually
 from yakt.lab.dev import processes
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -49,7 +49,7 @@ def begin_repair(cluster, node, offset):
     hold.touch()
     node._command = held_repair.command
     cluster.call(begin_start, cluster, node.id)
-    wait_until(lambda: "the log is damaged: trying to repair it" in node.log_path.read_text())
+    eventually(lambda: "the log is damaged: trying to repair it" in node.log_path.read_text())
     return hold
 
 
@@ -83,7 +83,7 @@ def test_a_roll_waits_for_a_repairing_node_and_a_crashed_broker_and_no_record_is
 
         # The new active controller fences a crashed broker, while the quorum has no voter to spare.
         assert 13 in [row.pairs["leader"] for row in cluster.ask("PARTITION LIST topic=orders").rows]
-        wait_until(lambda: "Crash detection works for it" in str(cluster.ask("EXPLAIN broker/13").rows))
+        eventually(lambda: "Crash detection works for it" in str(cluster.ask("EXPLAIN broker/13").rows))
         cluster.kill(13)
         cluster.wait("BROKER SHOW 13", lambda rows: rows[0]["fenced"])
         wait_writes()

@@ -10,6 +10,7 @@ import trio
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.releases import NEWEST
 from tests.support.bad_days import health
+from tests.support.polling import until
 from yakt import cli
 from yakt.lab.dev.configs import dev_configs
 
@@ -28,9 +29,7 @@ def fetches_at(node):
 
 
 async def wait_until_asked(node, before):
-    with trio.fail_after(WAIT_S):
-        while await trio.to_thread.run_sync(fetches_at, node) == before:  # noqa: ASYNC110 - no event tells of a fetch
-            await trio.sleep(0.1)
+    await until(lambda: trio.to_thread.run_sync(fetches_at, node), lambda fetches: fetches != before)
 
 
 def test_a_broker_does_not_take_the_epoch_of_a_stopped_node_while_the_leader_is_restarted(kafka_tools, tmp_path):

@@ -8,7 +8,8 @@ from typing import Any
 import msgspec
 
 from tests.lab.broker.records import TRANSACTIONAL, encoded
-from tests.lab.broker.wire import Wire, eventually
+from tests.lab.broker.wire import Wire
+from tests.support.polling import eventually
 from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import configs

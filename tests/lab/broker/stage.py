@@ -5,7 +5,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from tests.kafka.lab import cluster as lab
-from tests.lab.broker.wire import Wire, eventually
+from tests.lab.broker.wire import Wire
+from tests.support.polling import eventually
 from yakt.lab.broker.coordinator import INTERNAL_TOPICS
 from yakt.lab.broker.messages.descriptions import MetadataResponsePartition
 from yakt.testing import KafkaCluster

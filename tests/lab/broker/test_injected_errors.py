@@ -15,7 +15,8 @@ from tests.lab.broker.confluent import write
 from tests.lab.broker.parties import Producer
 from tests.lab.broker.records import encoded
 from tests.lab.broker.samples import sample
-from tests.lab.broker.wire import WAIT_S, Wire, eventually
+from tests.lab.broker.wire import WAIT_S, Wire
+from tests.support.polling import eventually
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.lab.broker import apis
 from yakt.lab.broker.messages import logs

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.lab.broker.parties import Producer, patiently
-from tests.lab.broker.wire import WAIT_S, Wire, eventually
+from tests.lab.broker.wire import WAIT_S, Wire
 from tests.lab.dev.running import running
+from tests.support.polling import eventually
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages.connections import ApiVersionsRequest
 from yakt.lab.broker import apis

@@ -10,7 +10,8 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from tests.lab.broker import parties
 from tests.lab.broker.records import TRANSACTIONAL, batch, committed, encoded
 from tests.lab.broker.scene import IDS, Scene
-from tests.lab.broker.wire import WAIT_S, Wire, eventually
+from tests.lab.broker.wire import WAIT_S, Wire
+from tests.support.polling import eventually
 from yakt.ids import Uuid
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.lab.broker.batches import Marker, ProducedBatch, marker_batch

@@ -1,12 +1,11 @@
 """A client that sends single requests, so that tests see exactly what a broker answers."""
 
 import socket
-import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from tests.lab.broker.records import committed, decoded
+from tests.support.polling import eventually
 from yakt.kafka import codec
 from yakt.kafka.apis import Api
 from yakt.kafka.messages import fetch
@@ -15,17 +14,7 @@ from yakt.lab.broker.messages import descriptions, groups, logs, offsets
 from yakt.lab.dev.configs import dev_configs
 from yakt.net.address import Address
 
-T = TypeVar("T")
 WAIT_S = 120.0
-
-
-def eventually(look: Callable[[], T], holds: Callable[[T], object] = bool) -> T:
-    """Ask until the answer fits. Kafka's protocol has no way to wait for a change of metadata or of a group."""
-    deadline = time.monotonic() + WAIT_S
-    while not holds(seen := look()):
-        assert time.monotonic() < deadline, f"still {seen} after {WAIT_S:g} s"
-        time.sleep(0.05)
-    return seen
 
 
 class Wire:

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from tests.ops.backup.commands import restore, stop_all, yakt
-from tests.support.bad_days import has, health, name_voters, start_nodes, three_nodes, until, write
+from tests.support.bad_days import ask_until, has, health, name_voters, start_nodes, three_nodes, write
 from tests.support.cluster import ask, ok
 from yakt.config.file import load_config
 
@@ -59,7 +59,7 @@ async def test_a_repeated_restore_forms_the_cluster_in_either_order_and_reuses_n
         await start_nodes(cluster, 1)
         await check_whole(cluster)
         await cluster.kill(1)
-        seen = (await until(third, "CONFIG SET client-metrics/saved metrics=2", lambda _: True))["offset"]
+        seen = (await ask_until(third, "CONFIG SET client-metrics/saved metrics=2", lambda _: True))["offset"]
         assert "is not from this restore" in await restore(first, backup, "--one-node", status=1)
 
         await empty(cluster, 2, 3)
@@ -80,7 +80,7 @@ async def test_a_restore_is_repeated_while_an_empty_node_still_waits_for_the_fir
         await empty(cluster, 2, 3)
         await restore(first, backup, "--one-node")
         await start_nodes(cluster, 1, 3)
-        await until(third, "STATUS", lambda said: said["epoch"] > 0)
+        await ask_until(third, "STATUS", lambda said: said["epoch"] > 0)
         await empty(cluster, 1)
         await restore(second, backup, "--one-node")
         await start_nodes(cluster, 1, 2)
@@ -108,9 +108,9 @@ async def test_empty_nodes_that_have_reported_lost_disks_elect_the_restored_node
         backup, (first, *others) = await saved_and_stopped(cluster, tmp_path), cluster.nodes.values()
         await empty(cluster, 2, 3)
         await start_nodes(cluster, 1, 2, 3)
-        await until(first, "HEALTH", lambda said: "disks_lost" in said["codes"])
+        await ask_until(first, "HEALTH", lambda said: "disks_lost" in said["codes"])
         for node in others:
-            await until(node, "HEALTH", lambda said: "vote_lost" in said["codes"])
+            await ask_until(node, "HEALTH", lambda said: "vote_lost" in said["codes"])
         await cluster.kill(1)
         await restore(first, backup, "--one-node")
         await start_nodes(cluster, 1)
@@ -127,7 +127,7 @@ async def test_the_earliest_of_three_restores_is_elected_when_the_others_are_emp
         highest = (await ok(third, "STATUS")).pairs["epoch"]
         await empty(cluster, 2)
         await start_nodes(cluster, 2)
-        await until(second, "STATUS", lambda said: said["epoch"] == highest)
+        await ask_until(second, "STATUS", lambda said: said["epoch"] == highest)
         await empty(cluster, 3)
         await start_nodes(cluster, 3)
         await check_whole(cluster)

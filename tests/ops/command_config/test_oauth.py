@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from tests.lab.broker.wire import eventually
 from tests.support.login_servers import SECRET, running_token_server
+from tests.support.polling import eventually
 from yakt.kafka.client import ClientSettings, KafkaError, KafkaRefusalError
 from yakt.net.address import Address
 from yakt.ops.brokers import broker_links, liveness

@@ -14,9 +14,10 @@ import trio
 from tests.kafka.lab.combined import CLUSTER_ID
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST
-from tests.lab.broker.wire import WAIT_S, eventually, free_ports
+from tests.lab.broker.wire import WAIT_S, free_ports
 from tests.support.follower import following
 from tests.support.login_servers import REALM, SECRET, keytool, make_stores, running_kdc, running_token_server
+from tests.support.polling import eventually
 from yakt import cli
 from yakt.kafka.client import connect
 from yakt.net.address import Address

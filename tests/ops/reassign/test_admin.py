@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from contextlib import closing
 
 import pytest
-import trio
 
 from tests.ops.reassign.clusters import arguments, closed_port, node_of
+from tests.support.polling import until
 from yakt.errors import RefusedError
 from yakt.kafka.client import ClientSettings, KafkaRefusalError
 from yakt.net.address import Address
@@ -23,13 +23,6 @@ RATE, LIST = "leader.replication.throttled.rate", "leader.replication.throttled.
 
 def admin_of(cluster: KafkaCluster):
     return open_admin(arguments("--bootstrap-server", cluster.address(11)))
-
-
-async def eventually(read, holds):
-    with trio.fail_after(WAIT_S):
-        while not holds(found := await read()):  # noqa: ASYNC110
-            await trio.sleep(0.02)
-    return found
 
 
 @pytest.fixture(scope="module")
@@ -104,7 +97,7 @@ async def test_configs_are_changed_at_their_owners_and_a_dead_broker_fails_alone
         assert {resource: one.is_transient for resource, one in failures.items()} == {dead: True, gone: False}
         assert await admin.alter_configs({topic: [ConfigChange(LIST, Operation.SUBTRACT, "5:12")]}) == {}
         expected = {topic: {LIST: Config("0:11,1:11", is_own=True)}, alive: {RATE: Config("1000", is_own=True)}}
-        await eventually(lambda: admin.describe_configs([topic, alive], [RATE, LIST]), expected.__eq__)
+        await until(lambda: admin.describe_configs([topic, alive], [RATE, LIST]), expected.__eq__)
 
 
 async def test_more_partitions_than_one_request_may_change(cluster: KafkaCluster) -> None:

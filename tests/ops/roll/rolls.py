@@ -5,23 +5,14 @@ import json
 import os
 import select
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
+from tests.support.polling import eventually
 from yakt.lab.dev.own_command import yakt_command
 
 WAIT_S = 280
 SCRIPT = 'set -e; cd "$0"; exec 3<"answer-$1"; echo "$1" >asked; read -r status <&3; echo "ends: $*"; exit "$status"'
-
-
-def eventually(find):
-    """Poll until `find` returns something, for conditions of other processes that have no event."""
-    deadline = time.monotonic() + WAIT_S
-    while not (found := find()):
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-    return found
 
 
 class Rolls:

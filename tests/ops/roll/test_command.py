@@ -8,7 +8,8 @@ import pytest
 from confluent_kafka import Producer
 
 from tests.ops.reassign.clusters import closed_port, node_of
-from tests.ops.roll.rolls import WAIT_S, Rolls, eventually
+from tests.ops.roll.rolls import WAIT_S, Rolls
+from tests.support.polling import eventually
 from yakt import cli
 from yakt.testing import KafkaCluster
 

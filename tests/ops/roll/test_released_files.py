@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.ops.roll.rolls import WAIT_S, Rolls, eventually
+from tests.ops.roll.rolls import WAIT_S, Rolls
+from tests.support.polling import eventually
 from tests.support.releases import check_out, releases_since, run_release
 from yakt.testing import KafkaCluster
 

@@ -11,14 +11,15 @@ import shutil
 import socket
 import ssl
 import subprocess
-import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import attrs
 import pytest
+
+from tests.support.polling import eventually
 
 CHART = Path(__file__).parents[3] / "tools" / "chart"
 PATIENCE_S = 240
@@ -39,14 +40,6 @@ def run(*command: object, text: str = "", status: int | None = 0) -> "subprocess
     done = subprocess.run(words, input=text, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
     assert status is None or done.returncode == status, f"{words}\n{done.stdout}{done.stderr}"
     return done
-
-
-def until(condition: Callable[[], object], what: str) -> None:
-    """Ask again and again, as Kubernetes' own probes do."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not condition():
-        assert time.monotonic() < deadline, f"waited in vain until {what}"
-        time.sleep(0.4)
 
 
 def helm(
@@ -141,7 +134,7 @@ def running_control_plane(home: Path) -> Iterator[ControlPlane]:
 
         start("etcd", *_ETCD)
         server = start("kube-apiserver", f"--secure-port={plane.port}", f"--cert-dir={home}", *_API_SERVER)
-        until(is_ready, "the API server is ready")
+        eventually(is_ready, within_s=PATIENCE_S)
         start("kube-controller-manager", *_CONTROLLERS)
         yield plane
 

@@ -23,7 +23,8 @@ from typing import Any
 import attrs
 import pytest
 
-from tests.tools.chart.control_plane import PATIENCE_S, WITH_THE_TEST, ControlPlane, need, run, until
+from tests.support.polling import eventually
+from tests.tools.chart.control_plane import PATIENCE_S, WITH_THE_TEST, ControlPlane, need, run
 
 ROOT = Path(__file__).parents[3]
 NETWORK = "10.77.0"
@@ -84,9 +85,9 @@ class Kubelet:
         """The names of those that are ready."""
         return sorted(name for name, pod in self.pods.items() if pod.is_ready)
 
-    def run_until(self, condition: Callable[[], object], what: str) -> None:
+    def run_until(self, condition: Callable[[], object]) -> None:
         """Start, stop and probe pods until this is true."""
-        until(lambda: self._turn() or condition(), what)
+        eventually(lambda: self._turn() or condition(), within_s=240, pause_s=0.4)
 
     def get(self, pod: Pod, path: str, *options: str) -> tuple[int, str]:
         """Ask a pod's HTTPS port as a kubelet does, with no check of the certificate. The status is 0 if it is away."""
@@ -198,8 +199,6 @@ class Kubelet:
 
     def _environment(self, description: Any) -> dict[str, str]:
         variables = {"PATH": "/opt/yakt/bin:/usr/bin:/bin"}
-        if cache := os.environ.get("PYTHONPYCACHEPREFIX"):
-            variables["PYTHONPYCACHEPREFIX"] = cache
         for variable in description["spec"]["containers"][0]["env"]:
             match variable:
                 case {"value": text}:

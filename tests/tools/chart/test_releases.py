@@ -9,15 +9,8 @@ from typing import Any
 import attrs
 import pytest
 
-from tests.tools.chart.control_plane import (
-    CHART,
-    ControlPlane,
-    helm,
-    released_chart,
-    running_control_plane,
-    umbrella,
-    until,
-)
+from tests.support.polling import eventually
+from tests.tools.chart.control_plane import CHART, ControlPlane, helm, released_chart, running_control_plane, umbrella
 from tests.tools.chart.pods import Kubelet, Pod, running_kubelet
 from tests.tools.chart.values import COMPANY
 from yakt.ops.setup.certs import make_authority, make_certificates
@@ -82,7 +75,7 @@ class Release:
                 and all(kubelet.probe(pod, "livenessProbe") for pod in kubelet.pods.values())
             )
 
-        kubelet.run_until(is_reached, f"{running} pods run, and {ready} are ready")
+        kubelet.run_until(is_reached)
         print(f"# {running} pods run, ready: {kubelet.ready}")
 
     def lose_volume(self, node: int) -> None:
@@ -107,7 +100,7 @@ def test_the_api_server_accepts_all_objects_at_the_restricted_level(plane: Contr
         spec = {"group": "monitoring.coreos.com", "scope": "Namespaced", "names": names, "versions": [version]}
         definition = {"metadata": {"name": f"{plural}.monitoring.coreos.com"}, "spec": spec}
         plane.do("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
-    until(lambda: str(plane.ask("GET", "/apis/monitoring.coreos.com/v1")).count("singularName") == 2, "both are known")
+    eventually(lambda: str(plane.ask("GET", "/apis/monitoring.coreos.com/v1")).count("singularName") == 2)
 
     def apply(values: dict[str, Any], status: int) -> str:
         objects = helm(plane.home, "template", "--namespace=checked", "yakt", values=values).stdout
@@ -147,7 +140,7 @@ def test_an_upgrade_from_chart_0_2_keeps_names_volumes_and_the_id(
 
     words = "upgrade", "--install", "--disable-openapi-validation", "--namespace", namespace, "prod"
     helm(plane.home, *words, values=values, chart=charts[0])
-    until(lambda: len(listed("persistentvolumeclaims")) == 3, "the volumes are claimed")
+    eventually(lambda: len(listed("persistentvolumeclaims")) == 3)
     before = state()
     helm(plane.home, *words, *options, values=values, chart=charts[1])
     assert state() == before
@@ -188,15 +181,15 @@ def test_company_values_can_be_turned_on_and_off_after_an_upgrade_and_the_volume
 
     def replace_a_pod() -> Any:
         """No kubelet makes the pods ready, so the controller replaces a pod only when it is deleted."""
-        until(lambda: (one := stateful_set())["status"]["observedGeneration"] == one["metadata"]["generation"], "seen")
+        eventually(lambda: (one := stateful_set())["status"]["observedGeneration"] == one["metadata"]["generation"])
         plane.ask("DELETE", f"{api}/pods/yakt-2")
-        until(lambda: plane.ask("GET", f"{api}/pods/yakt-2")[0] == 200, "the pod is created again")
+        eventually(lambda: plane.ask("GET", f"{api}/pods/yakt-2")[0] == 200)
         pod = plane.do("GET", f"{api}/pods/yakt-2")
         assert {"name": "data", "persistentVolumeClaim": {"claimName": "data-yakt-2"}} in pod["spec"]["volumes"]
         return pod
 
     upgrade({}, chart=released_chart("02bb32f6", tmp_path))
-    until(lambda: len(claims()) == 3, "the volumes are claimed")
+    eventually(lambda: len(claims()) == 3)
     before, spec = identity(), stateful_set()["spec"]
     upgrade({}, "--reuse-values")
     assert (identity(), stateful_set()["spec"]) == (before, spec), "no pod is restarted"
@@ -236,11 +229,11 @@ def start_with_late_dns(release: Release) -> None:
     kubelet.has_dns = False
     release.upgrade()
     release.wait(running=3, ready=[])
-    kubelet.run_until(lambda: all("cannot be reached" in pod.log.read_text() for pod in kubelet.started), "all dial")
+    kubelet.run_until(lambda: all("cannot be reached" in pod.log.read_text() for pod in kubelet.started))
     assert kubelet.get(release.pod(0), "/readyz") == (503, "not ready\n")
     kubelet.has_dns = True
     release.wait(running=3, ready=[0, 1, 2])
-    kubelet.run_until(lambda: any("first password is set" in pod.log.read_text() for pod in kubelet.started), "it is")
+    kubelet.run_until(lambda: any("first password is set" in pod.log.read_text() for pod in kubelet.started))
     assert kubelet.get(release.pod(0), "/metrics")[0] == 401
     by_service = "--user", f"admin:{PASSWORD}", "--header", f"host: yakt.{kubelet.namespace}"
     assert kubelet.get(release.pod(1), "/status", *by_service)[0] == 200
@@ -268,11 +261,11 @@ def replace_a_volume(release: Release) -> None:
     kubelet = release.kubelet
     release.lose_volume(1)
     release.wait(running=3, ready=[0, 2])
-    kubelet.run_until(lambda: kubelet.get(release.pod(1), "/readyz")[0] == 200, "the empty node follows")
+    kubelet.run_until(lambda: kubelet.get(release.pod(1), "/readyz")[0] == 200)
     assert kubelet.get(release.pod(1), "/voterz") == (503, "not ready\n")
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "yakt-0"}}
     path = f"{kubelet.api}/pods/yakt-0/eviction?dryRun=All"
-    until(lambda: kubelet.plane.ask("POST", path, eviction)[0] == 429, "the budget forbids another eviction")
+    eventually(lambda: kubelet.plane.ask("POST", path, eviction)[0] == 429)
     release.yakt(0, f"quorum ensure id=1 address={release.address(1)} {WAIT}")
     release.wait(running=3, ready=[0, 1, 2])
 
@@ -290,7 +283,7 @@ def back_up(release: Release) -> None:
     pod = job["spec"]["template"]
     pod["metadata"]["name"] = "backup"
     kubelet.plane.do("POST", f"{kubelet.api}/pods", pod)
-    kubelet.run_until(lambda: "backup" in kubelet.pods and kubelet.pods["backup"].process.poll() is not None, "it ends")
+    kubelet.run_until(lambda: "backup" in kubelet.pods and kubelet.pods["backup"].process.poll() is not None)
     print(kubelet.pods["backup"].log.read_text(), end="")
     [saved] = set(directory.glob("*.backup")) - {foreign}
     assert saved != old

@@ -15,7 +15,8 @@ from tests.kafka.lab.cluster import running_cluster
 from tests.lab.broker.acl_scenarios import SCENARIOS, Scenario, with_topic_id
 from tests.lab.broker.parties import Member, Producer, patiently
 from tests.lab.broker.records import encoded
-from tests.lab.broker.wire import WAIT_S, Wire, eventually
+from tests.lab.broker.wire import WAIT_S, Wire
+from tests.support.polling import eventually
 from yakt.config.settings import Config
 from yakt.kafka import apis as forwarded
 from yakt.kafka.error_codes import ErrorCode as E

@@ -6,7 +6,8 @@ import pytest
 
 from tests.lab.broker.parties import Member, described, wait_known
 from tests.lab.broker.stage import Stage
-from tests.lab.broker.wire import Wire, eventually
+from tests.lab.broker.wire import Wire
+from tests.support.polling import eventually
 from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import topics

@@ -26,7 +26,8 @@ from tests.lab.broker.parties import (
 )
 from tests.lab.broker.records import encoded
 from tests.lab.broker.stage import BROKERS, Stage
-from tests.lab.broker.wire import WAIT_S, eventually
+from tests.lab.broker.wire import WAIT_S
+from tests.support.polling import eventually
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 

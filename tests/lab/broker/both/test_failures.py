@@ -18,7 +18,8 @@ from tests.lab.broker.both.conftest import VERSION
 from tests.lab.broker.clients import Client, Mode
 from tests.lab.broker.records import encoded
 from tests.lab.broker.stage import BROKERS, Stage
-from tests.lab.broker.wire import WAIT_S, eventually
+from tests.lab.broker.wire import WAIT_S
+from tests.support.polling import eventually
 from yakt.kafka.error_codes import ErrorCode
 
 pytestmark = [

@@ -12,7 +12,8 @@ from tests.lab.broker.parties import (
 )
 from tests.lab.broker.records import NOW_MS, decoded, encoded
 from tests.lab.broker.stage import BROKERS, Stage
-from tests.lab.broker.wire import Wire, eventually
+from tests.lab.broker.wire import Wire
+from tests.support.polling import eventually
 from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import cluster, configs, connections, fetch, topics

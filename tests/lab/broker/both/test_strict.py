@@ -11,7 +11,8 @@ import pytest
 from tests.lab.broker.confluent import read
 from tests.lab.broker.parties import Producer, patiently
 from tests.lab.broker.records import NOW_MS, TRANSACTIONAL, keyed
-from tests.lab.broker.wire import WAIT_S, eventually
+from tests.lab.broker.wire import WAIT_S
+from tests.support.polling import eventually
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.lab.broker import apis
 from yakt.lab.broker.messages import groups

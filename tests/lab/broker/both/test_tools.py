@@ -9,7 +9,7 @@ import pytest
 from tests.kafka.lab.tools import Tools
 from tests.lab.broker.both.conftest import VERSION
 from tests.lab.broker.stage import Stage
-from tests.lab.broker.wire import eventually
+from tests.support.polling import eventually
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 

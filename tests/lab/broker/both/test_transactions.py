@@ -8,7 +8,8 @@ import pytest
 from tests.lab.broker.parties import Member, Producer, patiently, wait_known
 from tests.lab.broker.records import decoded, encoded
 from tests.lab.broker.stage import Stage
-from tests.lab.broker.wire import Wire, eventually
+from tests.lab.broker.wire import Wire
+from tests.support.polling import eventually
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.lab.broker import apis
 from yakt.lab.broker.messages import logs, offsets
