@@ -15,12 +15,11 @@ import hypothesis
 import pytest
 import trio
 
+from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.tools import Tools, running_tools
 from yakt.errors import ConfigError
 from yakt.lab.dev.releases import find_release
 from yakt.ops.setup.certs import make_authority, make_certificates
-
-pytest.register_assert_rewrite("tests.support")
 
 # What the user has exported for a real cluster must not reach the commands that tests run.
 for name in ("SERVER", "USER", "PASSWORD", "CA", "CERT", "KEY", "RAW", "NODE_ID"):
@@ -32,8 +31,8 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Many tests start nodes. Without compiled modules each would take a second longer.
-if os.environ.pop("PYTHONDONTWRITEBYTECODE", None):
-    os.environ.setdefault("PYTHONPYCACHEPREFIX", str(Path(sys.prefix) / "pycache"))
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
 
 # Without a deadline, a busy machine cannot fail a test. In CI, the examples are the same in every run.
 hypothesis.settings.register_profile(
@@ -115,7 +114,7 @@ def kafka_tools() -> Iterator[Callable[[str], Tools]]:
                     release = find_release(version, lambda line: None)
                 except ConfigError as exc:
                     pytest.skip(f"Kafka is not available: {'; '.join(exc.problems)}")
-                kept[version] = stack.enter_context(running_tools(release))
+                kept[version] = stack.enter_context(running_tools(with_class_data(release)))
             return kept[version]
 
         yield of

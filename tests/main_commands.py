@@ -17,13 +17,6 @@ ELSEWHERE = {"shell", "serve"}
 """`yakt dev` starts its nodes with `serve`, and test_versions.py runs the tests of the shell."""
 
 
-@pytest.fixture(autouse=True)
-def _compile_once(monkeypatch, tmp_path_factory):
-    """Without a cache for bytecode, most of each command's time would go into compiling."""
-    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
-    monkeypatch.setenv("PYTHONPYCACHEPREFIX", str(tmp_path_factory.getbasetemp() / "bytecode"))
-
-
 class Commands:
     def __init__(self, directory):
         self._options = {

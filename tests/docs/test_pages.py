@@ -35,7 +35,7 @@ DEV = Step("tools/yakt dev   # Ctrl-C ends it", ("From elsewhere: …",))
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
-    """A copy of this checkout as a clone would have it, with the packages that are installed already."""
+    """A copy of this checkout as a clone would have it, with its bytecode and the installed packages."""
     for port in PORTS:
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -44,7 +44,7 @@ def checkout(tmp_path: Path) -> Path:
             except OSError:
                 pytest.skip(f"port {port}, which the manual uses, is taken: is a `yakt dev` running?")
     copy = tmp_path / "yakt"
-    shutil.copytree(ROOT, copy, ignore=shutil.ignore_patterns(".*", "data", "__pycache__"))
+    shutil.copytree(ROOT, copy, ignore=shutil.ignore_patterns(".*", "data"))
     (copy / ".venv").symlink_to(ROOT / ".venv")
     for file in (copy / "conf").glob("*.toml"):
         text = file.read_text(encoding="utf-8")
