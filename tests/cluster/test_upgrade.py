@@ -15,7 +15,15 @@ from tests.checked_load import CheckedLoad
 from tests.ops.backup.commands import start
 from tests.support.bad_days import ask_until
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
-from tests.support.releases import RELEASES, SOURCES, check_out, cluster_of_releases, image_hash, run_release
+from tests.support.releases import (
+    RELEASES,
+    SOURCES,
+    check_out,
+    cluster_of_releases,
+    each_release,
+    image_hash,
+    run_release,
+)
 from tests.support.voters import check_round, voter_configs
 from yakt import __version__
 from yakt.client.trio_connection import TrioConnection
@@ -47,7 +55,7 @@ WRITES = (
 """A command of each noun. `{id}` is another number each time, `{epoch}` the epoch of the broker registered first."""
 
 
-@pytest.fixture(scope="module", params=RELEASES)
+@pytest.fixture(scope="module", params=each_release(in_ci=(FIRST, RELEASES[-1])))
 def release(request: pytest.FixtureRequest) -> str:
     """The commit of an earlier release."""
     return str(request.param)

@@ -4,25 +4,22 @@ import os
 import shutil
 import socket
 from collections.abc import Iterator
-from itertools import takewhile
 from pathlib import Path
 
 import attrs
 import pytest
 
 from tests.docs.typist import Step, Typist, steps_of
-from tests.support.releases import released_pages, releases_since
+from tests.support.releases import RELEASES, released_pages, releases_since
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 ROOT = Path(__file__).parents[2]
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-RELEASED_PAGES = {
-    f"{release}:{name}": text
-    for release in reversed(releases_since("53bb25c1"))
-    for name, text in released_pages(release).items()
+PAGES = {
+    page.name: steps
+    for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md")))
+    if (steps := steps_of(page.read_text(encoding="utf-8")))
 }
-"""The pages of the newest release come first."""
 PORTS = [base + node for base in (7100, 7200, 7300, 7400) for node in (1, 2, 3)]
 PROGRAMS = {"nc": "netcat-openbsd", "curl": "curl", "kcat": "kcat", "java": "default-jdk-headless", "mvn": "maven"}
 PATIENCE = {
@@ -44,7 +41,8 @@ def checkout(tmp_path: Path) -> Path:
             except OSError:
                 pytest.skip(f"port {port}, which the manual uses, is taken: is a `yakt dev` running?")
     copy = tmp_path / "yakt"
-    shutil.copytree(ROOT, copy, ignore=shutil.ignore_patterns(".*", "data"))
+    # Python writes bytecode under a temporary name, which can vanish while another worker's imports are copied.
+    shutil.copytree(ROOT, copy, ignore=shutil.ignore_patterns(".*", "data", "*.pyc.*", "*-pytest-*.pyc"))
     (copy / ".venv").symlink_to(ROOT / ".venv")
     for file in (copy / "conf").glob("*.toml"):
         text = file.read_text(encoding="utf-8")
@@ -66,28 +64,36 @@ def typist(checkout: Path) -> Iterator[Typist]:
         somebody.leave()
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_page(page: Path, typist: Typist) -> None:
-    type_all(steps_of(page.read_text(encoding="utf-8")), typist)
+@pytest.mark.parametrize("name", PAGES)
+def test_page(name: str, typist: Typist) -> None:
+    type_all(PAGES[name], typist)
 
 
-@pytest.mark.parametrize("name", RELEASED_PAGES)
-def test_page_of_an_earlier_release(name: str, typist: Typist) -> None:
-    """Its commands still succeed, though they may print other words. What a later manual has is not typed twice."""
-    steps = steps_of(RELEASED_PAGES[name])
-    later_pages = [page.read_text(encoding="utf-8") for page in PAGES]
-    later_pages += [RELEASED_PAGES[other] for other in takewhile(lambda other: other != name, RELEASED_PAGES)]
-    for page in later_pages:
-        typed = iter(step.text for step in steps_of(page))
-        if all(step.text in typed for step in steps):
-            return
+def earlier_pages():
+    """The pages of earlier releases whose commands no later page has in the same order. CI types the last release's."""
+    later_pages = list(PAGES.values())
+    for release in reversed(releases_since("53bb25c1")):
+        marks = () if release == RELEASES[-1] else pytest.mark.before_release
+        for name, text in released_pages(release).items():
+            steps = steps_of(text)
+            if not any(is_part_of(steps, later) for later in later_pages):
+                yield pytest.param(steps, id=f"{release}:{name}", marks=marks)
+            later_pages.append(steps)
+
+
+def is_part_of(steps: list[Step], page: list[Step]) -> bool:
+    typed = iter(step.text for step in page)
+    return all(step.text in typed for step in steps)
+
+
+@pytest.mark.parametrize("steps", list(earlier_pages()))
+def test_page_of_an_earlier_release(steps: list[Step], typist: Typist) -> None:
+    """Its commands still succeed, though they may print other words."""
     steps = [attrs.evolve(step, in_pipe=True) for step in steps]
     type_all([step if step.needs_what_is_shown else attrs.evolve(step, shown=()) for step in steps], typist)
 
 
 def type_all(steps: list[Step], typist: Typist) -> None:
-    if not steps:
-        return
     words = {word for step in steps for word in step.text.replace("|", " ").split()}
     words |= {"java", "mvn"} if "--brokers" in words else set()
     missing = [package for program, package in PROGRAMS.items() if program in words and shutil.which(program) is None]

@@ -20,7 +20,8 @@ RELEASED_CODES = """
     decision_failed leader_trouble read_only reads_unconfirmed cannot_follow quorum_unknown unknown_level
     records_skipped log_damaged past_damaged segments_missing snapshot_damaged snapshot_misfits snapshot_misnamed
     partial_backup open_transaction earlier_segment broker_config_unusable duplicate_directory loopback_advertised
-    voter_repairing brokers_silent voter_unreached configs_dropped
+    voter_repairing brokers_silent voter_unreached configs_dropped broker_stalled broker_unreachable broker_dropped
+    file_unreadable
 """
 
 

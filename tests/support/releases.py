@@ -14,7 +14,7 @@ import pytest
 from yakt.config.settings import Config
 from yakt.lab.dev.cluster import Cluster, open_cluster
 
-RELEASES = ("a3a0cb1", "b8c3910", "0b50071", "02bb32f6", "53bb25c1", "e2908c46")
+RELEASES = ("a3a0cb1", "b8c3910", "0b50071", "02bb32f6", "53bb25c1", "e2908c46", "561dbd75")
 """The commits of the earlier releases, the oldest first."""
 SOURCES = Path(__file__).parents[2]
 """Those of the working tree."""
@@ -23,6 +23,14 @@ SOURCES = Path(__file__).parents[2]
 def releases_since(first: str) -> tuple[str, ...]:
     """This release and all later ones."""
     return RELEASES[RELEASES.index(first) :]
+
+
+def each_release(first: str = RELEASES[0], *, in_ci: Sequence[str] = RELEASES[-1:]) -> list[object]:
+    """This release and all later ones, as parameters of a test that starts their processes."""
+    return [
+        release if release in in_ci else pytest.param(release, marks=pytest.mark.before_release)
+        for release in releases_since(first)
+    ]
 
 
 def check_out(release: str, directory: Path) -> Path:
