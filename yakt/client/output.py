@@ -19,6 +19,7 @@ OUTPUT_ERRORS = (errno.EPIPE, errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO
 """The errors of a write to a closed pipe, or to a full or broken disk."""
 MARKED_COMMAND = r"""`(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^`])*+`"""
 """A command within a sentence. A backtick in one of its quoted values does not end it."""
+POLICY_ADVICE = "  for a deliberate exception, add --override-policy, which needs ALTER on the cluster"
 REWRITE_ADVICE: ContextVar[Callable[[str], str]] = ContextVar("REWRITE_ADVICE", default=str)
 """Rewrites the commands in a message for the user's terminal. `yakt.cli` sets it for the run of a subcommand."""
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from yakt.client.command_words import TypedCommand
 from yakt.client.exit_status import DONE, TROUBLE, VERDICTS, status_of_end
 from yakt.client.lines import end_word
-from yakt.client.output import Output, complain, printable_line
+from yakt.client.output import POLICY_ADVICE, Output, complain, printable_line
 from yakt.client.pages import Pages
 from yakt.metadata.printable import printable
 
@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from yakt.client.shell.render import Renderer
     from yakt.line.replies import ReplyFormat, ReplyLine
     from yakt.metadata.answers import Result
-
-POLICY_ADVICE = "  for a deliberate exception, add --override-policy, which needs ALTER on the cluster"
 
 
 def wants_raw_lines() -> bool:

@@ -8,9 +8,8 @@ from contextlib import suppress
 from rich.console import Console
 
 from yakt.client.dialect import Dialect
-from yakt.client.output import printable_line, wrap_line
+from yakt.client.output import POLICY_ADVICE, printable_line, wrap_line
 from yakt.client.pages import has_option
-from yakt.client.printing import POLICY_ADVICE
 from yakt.client.replies import parse_line
 from yakt.client.shell import acl_rows
 from yakt.client.shell.tables import key_lines, lay_out, local_time, shown_pairs
