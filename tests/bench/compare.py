@@ -1,18 +1,16 @@
-"""Compares YAKt with etcd and ZooKeeper: three nodes each on this disk, one load at a time, in alternating rounds.
+"""Compares YAKt with etcd: three nodes each on this disk, one load at a time, in alternating rounds.
 
     .venv/bin/python tests/bench/compare.py [--rounds 3] [--seconds 3] [--in-flight 1,16,128,1000] [--json FILE]
 
 Only ratios within one run are meaningful. The report says if other processes used the machine; in that case, the
-servers' CPU time per operation is more reliable than the throughput. One Go program generates the load for all three.
-Measurements are skipped, with a notice, if they need something that is not installed: etcd (Debian etcd-server),
-ZooKeeper (Debian zookeeper, with Java), or Go. Not part of the product.
+servers' CPU time per operation is more reliable than the throughput. One Go program generates the load for both.
+Measurements are skipped, with a notice, if they need something that is not installed: etcd (Debian etcd-server) or Go.
 """
 
 import argparse
 import json
 import shutil
 import signal
-import socket
 import statistics
 import subprocess
 import sys
@@ -20,7 +18,7 @@ import tempfile
 import urllib.request
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 from itertools import product
 from pathlib import Path
@@ -39,11 +37,6 @@ from yakt.lab.bench.workloads import Brokers  # noqa: E402
 from yakt.lab.dev.configs import dev_configs  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
-ZK_JARS = (
-    *("zookeeper", "zookeeper-jute", "slf4j-api", "slf4j-nop", "log4j-1.2", "netty", "netty-all", "metrics-core"),
-    *("snappy-java", "commons-cli", "commons-io", "commons-logging", "jackson-core", "jackson-databind"),
-    *("jackson-annotations", "audience-annotations"),
-)
 DISTURBED = 0.15
 """A run is reported as disturbed if other processes used more than this share of a core."""
 DEPTHS = {16: 8, 128: 16, 1000: 100}
@@ -79,10 +72,6 @@ def main() -> int:
             print("etcd: left out, it is not here (apt-get install etcd-server)")
         if arguments.topics:
             systems.append(loads.of_topics)
-        if shutil.which("java") and Path("/usr/share/java/zookeeper.jar").exists():
-            systems.append(partial(nullcontext, stack.enter_context(loads.of_zookeeper())))  # its JVMs stay warm
-        else:
-            print("ZooKeeper: left out, no Java or no ZooKeeper here (apt-get install zookeeper)")
         measured: dict[str, dict[int, list[dict[str, Any]]]] = defaultdict(lambda: defaultdict(list))
         disk: list[float] = []
         # So that the servers are ended, and what was measured is told.
@@ -143,13 +132,6 @@ class Loads:
             kinds = ({"etcd get": "etcd-get"} if self.has_reads else {}) | {"etcd put": "etcd-put"}
             yield {name: load_of(self.program, kind, leader, servers, self.seconds) for name, kind in kinds.items()}
 
-    @contextmanager
-    def of_zookeeper(self) -> Iterator[dict[str, Run]]:
-        with zookeeper(self.scratch) as (leader, servers):
-            kinds = {"zk sync+get": "zk-sync-get"} if self.has_reads else {}
-            kinds |= {"zk create": "zk-create", "zk set": "zk-set"}
-            yield {name: load_of(self.program, kind, leader, servers, self.seconds) for name, kind in kinds.items()}
-
     def _of_yakt(self, nodes: Nodes, name: str, kind: str) -> dict[str, Run]:
         servers = list(nodes.processes.values())
         load = partial(load_of, self.program, kind, lambda: str(find_leader(nodes.addresses)), servers, self.seconds)
@@ -176,15 +158,10 @@ def report(measured: dict[str, dict[int, list[dict[str, Any]]]], in_flight: list
         ("yakt pipelined", "before pipelined"),
         ("yakt", "etcd put"),
         ("yakt pipelined", "etcd put"),
-        ("yakt", "zk create"),
-        ("yakt pipelined", "zk create"),
-        ("yakt", "zk set"),
-        ("yakt pipelined", "zk set"),
         ("topics", "yakt"),
         ("topics pipelined", "yakt pipelined"),
         ("yakt get", "etcd get"),
         ("yakt get pipelined", "etcd get"),
-        ("yakt get", "zk sync+get"),
     ):
         if mine in measured and theirs in measured:
             row = []
@@ -297,47 +274,6 @@ def etcd_leader(ports: list[int]) -> str | None:
                     return f"127.0.0.1:{port}"
         except OSError:
             continue
-    return None
-
-
-@contextmanager
-def zookeeper(scratch: Path) -> Iterator[tuple[Callable[[], str], list["subprocess.Popen[bytes]"]]]:
-    """Three servers with forced syncs (the default): how to find the leader's client address, and the processes."""
-    directory = scratch / "zk"
-    ports = free_ports(9)
-    servers = "\n".join(f"server.{n + 1}=127.0.0.1:{ports[n + 3]}:{ports[n + 6]}" for n in range(3))
-    classpath = ":".join(f"/usr/share/java/{jar}.jar" for jar in ZK_JARS if Path(f"/usr/share/java/{jar}.jar").exists())
-    commands = []
-    for n in range(3):
-        data = directory / f"z{n}"
-        data.mkdir(parents=True)
-        (data / "myid").write_text(f"{n + 1}\n")
-        config = directory / f"z{n}.cfg"
-        config.write_text(
-            f"tickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxClientCnxns=0\nadmin.enableServer=false\n"
-            f"4lw.commands.whitelist=srvr\ndataDir={data}\nclientPort={ports[n]}\n{servers}\n"
-        )
-        commands.append(
-            ["java", "-Xmx1g", "-cp", classpath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", str(config)]
-        )
-    with running(commands, directory) as processes:
-        find = partial(eventually, lambda: zookeeper_leader(ports[:3]))
-        find()
-        yield find, processes
-
-
-def zookeeper_leader(ports: list[int]) -> str | None:
-    for port in ports:
-        try:
-            with socket.create_connection(("127.0.0.1", port), timeout=1) as sock:
-                sock.sendall(b"srvr")
-                reply = b""
-                while piece := sock.recv(4096):
-                    reply += piece
-        except OSError:
-            continue
-        if b"Mode: leader" in reply:
-            return f"127.0.0.1:{port}"
     return None
 
 

@@ -11,8 +11,7 @@ import attrs
 
 from tests.bench.compare import running
 from tests.bench.signs import ALL_SIGNS
-from tests.kafka.lab.compare import UntunedController
-from tests.kafka.lab.kafka_controller import AT_3_9
+from tests.kafka.lab.kafka_controller import AT_3_9, UntunedController
 from tests.kafka.lab.tools import running_tools
 from tests.support.releases import run_release
 from tests.support.sockets import free_ports

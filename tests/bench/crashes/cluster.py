@@ -13,8 +13,7 @@ from confluent_kafka import ElectionType, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.bench.crashes.figures import Acknowledgements, Pause
-from tests.kafka.lab.compare import UntunedController
-from tests.kafka.lab.kafka_controller import AT_3_9
+from tests.kafka.lab.kafka_controller import AT_3_9, UntunedController
 from tests.kafka.lab.releases import NEWEST, SHARED
 from tests.kafka.lab.tools import running_tools
 from yakt.config.settings import Config, Listener

@@ -3,7 +3,6 @@ module yakt/tests/bench/load
 go 1.22
 
 require (
-	github.com/go-zookeeper/zk v1.0.4
 	go.etcd.io/etcd/client/v3 v3.5.17
 )
 

@@ -1,4 +1,4 @@
-// A closed loop of writes or linearizable reads against YAKt, etcd or ZooKeeper: one program for all, so that none is
+// A closed loop of writes or linearizable reads against YAKt or etcd: one program for both, so that neither is
 // measured with a better client. Not part of the product.
 package main
 
@@ -16,17 +16,16 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/go-zookeeper/zk"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 type operation func(client, serial int64) error
 
 func main() {
-	kind := flag.String("kind", "etcd-put", "yakt-set, yakt-get, yakt-topic, etcd-put, etcd-get, zk-create, zk-set or zk-sync-get")
+	kind := flag.String("kind", "etcd-put", "yakt-set, yakt-get, yakt-topic, etcd-put or etcd-get")
 	servers := flag.String("servers", "127.0.0.1:2379", "host:port of the leader")
 	inFlight := flag.Int("in-flight", 1, "operations at a time")
-	conns := flag.Int("conns", 16, "connections; of etcd and ZooKeeper at most as many as operations")
+	conns := flag.Int("conns", 16, "connections; of etcd at most as many as operations")
 	seconds := flag.Float64("seconds", 3, "")
 	warm := flag.Float64("warm", 1, "seconds not counted")
 	depth := flag.Int("depth", 1, "yakt: requests in flight on each connection, instead of -in-flight")
@@ -163,65 +162,29 @@ func used() float64 {
 }
 
 func operations(kind string, servers []string, conns int, run, value string) (operation, error) {
-	ctx := context.Background()
-	if strings.HasPrefix(kind, "etcd") {
-		var clients []*clientv3.Client
-		for i := 0; i < conns; i++ {
-			client, err := clientv3.New(clientv3.Config{Endpoints: servers, DialTimeout: 5 * time.Second})
-			if err != nil {
-				return nil, err
-			}
-			clients = append(clients, client)
-		}
-		if kind == "etcd-get" {
-			if _, err := clients[0].Put(ctx, "bench", value); err != nil {
-				return nil, err
-			}
-			return func(worker, _ int64) error {
-				_, err := clients[worker%int64(conns)].Get(ctx, "bench")
-				return err
-			}, nil
-		}
-		return func(worker, serial int64) error {
-			_, err := clients[worker%int64(conns)].Put(ctx, fmt.Sprintf("%s-%x", run[8:], serial), value)
-			return err
-		}, nil
+	if !strings.HasPrefix(kind, "etcd") {
+		return nil, fmt.Errorf("no such kind: %s", kind)
 	}
-	var sessions []*zk.Conn
+	ctx := context.Background()
+	var clients []*clientv3.Client
 	for i := 0; i < conns; i++ {
-		session, _, err := zk.Connect(servers, 20*time.Second, zk.WithLogInfo(false))
+		client, err := clientv3.New(clientv3.Config{Endpoints: servers, DialTimeout: 5 * time.Second})
 		if err != nil {
 			return nil, err
 		}
-		sessions = append(sessions, session)
+		clients = append(clients, client)
 	}
-	acl := zk.WorldACL(zk.PermAll)
-	root := "/bench-" + run
-	if _, err := sessions[0].Create(root, nil, 0, acl); err != nil {
-		return nil, err
-	}
-	for parent := 0; parent < 256; parent++ {
-		if _, err := sessions[0].Create(fmt.Sprintf("%s/%x", root, parent), []byte(value), 0, acl); err != nil {
+	if kind == "etcd-get" {
+		if _, err := clients[0].Put(ctx, "bench", value); err != nil {
 			return nil, err
 		}
+		return func(worker, _ int64) error {
+			_, err := clients[worker%int64(conns)].Get(ctx, "bench")
+			return err
+		}, nil
 	}
 	return func(worker, serial int64) error {
-		session := sessions[worker%int64(conns)]
-		switch kind {
-		case "zk-create":
-			_, err := session.Create(fmt.Sprintf("%s/%x/%x", root, serial%256, serial), []byte(value), 0, acl)
-			return err
-		case "zk-set":
-			_, err := session.Set(fmt.Sprintf("%s/%x", root, serial%256), []byte(value), -1)
-			return err
-		case "zk-sync-get":
-			if _, err := session.Sync(root); err != nil {
-				return err
-			}
-			_, _, err := session.Get(fmt.Sprintf("%s/%x", root, serial%256))
-			return err
-		default:
-			return fmt.Errorf("no such kind: %s", kind)
-		}
+		_, err := clients[worker%int64(conns)].Put(ctx, fmt.Sprintf("%s-%x", run[8:], serial), value)
+		return err
 	}, nil
 }

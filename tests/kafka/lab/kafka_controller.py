@@ -59,3 +59,22 @@ class KafkaController(Process):
         """Format its directory with `kafka-storage.sh`, which chooses the newest features unless told otherwise."""
         self.prepare()
         tools("storage", "format", "-t", cluster_id, "-c", str(self.properties_path), *more)
+
+
+class UntunedController(KafkaController):
+    """A controller with the garbage collector and the compiler that Kafka's own scripts choose."""
+
+    def command(self) -> Sequence[str]:
+        """The command with the options of kafka-server-start.sh, instead of those for a faster start."""
+        java, *words = super().command()
+        return [
+            java,
+            f"-Xms{self.heap}",
+            "-XX:+UseG1GC",
+            "-XX:MaxGCPauseMillis=20",
+            "-XX:InitiatingHeapOccupancyPercent=35",
+            "-XX:+ExplicitGCInvokesConcurrent",
+            "-XX:MaxInlineLevel=15",
+            "-XX:-UseDynamicNumberOfCompilerThreads",  # ours: the CPU time of a thread that has ended cannot be read
+            *(word for word in words if word not in ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")),
+        ]

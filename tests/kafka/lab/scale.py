@@ -9,6 +9,7 @@ warmed up with the same requests.
 """
 
 import argparse
+import re
 import statistics
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
@@ -21,9 +22,8 @@ import attrs
 import trio
 
 from tests.kafka.harness import Client
-from tests.kafka.lab.compare import UntunedController, resident_kb
 from tests.kafka.lab.compiler import WARM_SHARE, CpuTicks
-from tests.kafka.lab.kafka_controller import AT_3_9
+from tests.kafka.lab.kafka_controller import AT_3_9, UntunedController
 from tests.kafka.lab.tools import running_tools
 from tests.kafka.lab.twins import FEATURES, NO_LIMIT, SESSION_MS
 from tests.support.releases import SOURCES, check_out, run_release
@@ -198,6 +198,14 @@ class GrowingCluster:
         before = self.cpu_ticks()
         times = await self.time(work, rounds)
         return f"{times}; compiler {self.cpu_ticks().compiler_share_since(before):.1%}"
+
+
+def resident_kb(process: Process) -> int:
+    assert process.process is not None
+    status = Path(f"/proc/{process.process.pid}/status").read_text()
+    found = re.search(r"VmRSS:\s+(\d+)", status)
+    assert found is not None
+    return int(found[1])
 
 
 def _port(config: Config) -> int:
