@@ -96,7 +96,15 @@ def test_the_lowest_versions_of_the_dependencies(tmp_path: Path) -> None:
     lowest = [re.sub(r">=([\d.]+)", r"==\1", requirement) for requirement in REQUIREMENTS]
     assert all("==" in requirement for requirement in lowest), "each requirement needs a lower bound"
     check_environment(
-        sys.executable, lowest, (*TESTS, "tests/main_commands.py", "tests/lab/broker/test_compaction.py"), tmp_path
+        sys.executable,
+        lowest,
+        (
+            *TESTS,
+            "tests/main_commands.py",
+            "tests/lab/broker/test_compaction.py",
+            "tests/lab/broker/test_compression.py",
+        ),
+        tmp_path,
     )
 
 

@@ -36,7 +36,7 @@ def test_a_node_imports_only_what_its_configuration_needs() -> None:
     done = subprocess.run([sys.executable, "-c", report], capture_output=True, text=True, check=True)
     modules = done.stdout.split()
     unneeded = {"asyncio", "email", "html", "http", "hypercorn", "prometheus_client", "rich", "starlette", "structlog"}
-    assert not unneeded & set(modules)
+    assert not {*unneeded, "cramjam"} & set(modules)
     assert not [name for name in modules if name.startswith(("yakt.http", "yakt.kafka", "yakt.lab.dev", "yakt.client"))]
     assert not [name for name in modules if name.startswith(("yakt.ops.command_config", "gssapi", "cryptography"))]
 

@@ -180,14 +180,6 @@ async def test_a_batch_that_decompresses_beyond_the_limit_is_kept_with_the_tombs
     assert [one.record_count for one in scene.partition.log.batches] == [2, 1]
 
 
-@pytest.mark.parametrize("codec", range(5))
-def test_what_is_compressed_decompresses(codec):
-    chance = random.Random(codec)
-    for size in (*range(1, 80), 269, 270, 271, 40_000):
-        data = chance.randbytes(size) + bytes(size) + chance.randbytes(3) * size
-        assert compression.unpack(codec, compression.pack(codec, data)) == data
-
-
 async def test_malformed_records_do_not_break_a_compaction():
     chance = random.Random(1)
     scene = CleanedScene(is_compacted=True, delete_retention_ms=0)

@@ -1,0 +1,39 @@
+"""The framing and the limits of compressed records. both/test_strict.py has real clients read and write them."""
+
+import random
+
+import pytest
+
+from yakt.lab.broker.compression import LZ4, SIZE_MAX, SNAPPY, pack, unpack
+
+
+@pytest.mark.parametrize("codec", range(5))
+def test_what_is_compressed_decompresses(codec):
+    chance = random.Random(codec)
+    for size in (*range(1, 80), 269, 270, 271, 40_000):
+        data = chance.randbytes(size) + bytes(size) + chance.randbytes(3) * size
+        assert unpack(codec, pack(codec, data)) == data
+
+
+@pytest.mark.parametrize("codec", range(1, 5))
+def test_nothing_decompresses_beyond_the_limit(codec):
+    assert len(unpack(codec, pack(codec, bytes(SIZE_MAX)))) == SIZE_MAX
+    assert len(unpack(codec, pack(codec, bytes(SIZE_MAX + 1))) or b"") <= SIZE_MAX
+
+
+@pytest.mark.parametrize("codec", range(1, 5))
+def test_input_that_is_cut_short_gives_at_most_the_start_of_the_records(codec):
+    data = b"key=value," * 30
+    packed = pack(codec, data)
+    for size in range(len(packed)):
+        assert data.startswith(unpack(codec, packed[:size]) or b"")
+
+
+def test_snappy_is_read_without_javas_framing_too():
+    assert unpack(SNAPPY, b"\x03\x08abc") == b"abc"
+    assert unpack(SNAPPY, b"\xff\xff\xff\xff\x0f\x08abc") is None
+
+
+def test_lz4_has_the_header_that_kafka_writes():
+    """The flags stand for independent blocks of 64 KiB without checksums."""
+    assert pack(LZ4, bytes(200_000))[:7].hex() == "04224d18604082"
