@@ -19,13 +19,13 @@ from yakt.lab.broker.segments import CleanupPolicy, roll
 
 
 class CleanedScene(Scene):
-    def __init__(self, **policy):
+    def __init__(self, is_strict=True, **policy):
         super().__init__()
         self.partition.policy = CleanupPolicy(**policy)
         self.memory = self.partition._memory
         self.now_ms = NOW_MS
         replicas = SimpleNamespace(memory=self.memory, partitions={0: self.partition})
-        self.cleaner = Cleaner(replicas, BrokerConfig({}, 3, is_strict=True), lambda: self.now_ms, lambda *_: None)
+        self.cleaner = Cleaner(replicas, BrokerConfig({}, 3, is_strict=is_strict), lambda: self.now_ms, lambda *_: None)
 
     def write(self, *records, **options):
         return self.partition.append(read_batch(keyed(*records, **options), 2**20), needs_isr=False, now_ms=self.now_ms)
@@ -40,6 +40,20 @@ class CleanedScene(Scene):
         return [offset for offset, _ in committed(data, [one[:2] for one in log.producers.aborted(0, log.end_offset)])]
 
 
+@pytest.fixture(params=["on request", "with a full memory"])
+def compact(request, monkeypatch):
+    """Compacts the logs of a scene in one of the two ways, which must follow the same rules."""
+
+    async def with_full_memory(scene):
+        limit = scene.memory.limit
+        scene.memory.limit = 0
+        monkeypatch.setattr(scene.cleaner, "_delete_oldest", lambda goal: setattr(scene.memory, "limit", limit))
+        await scene.cleaner.make_room()
+        scene.memory.limit = limit
+
+    return with_full_memory if "memory" in request.param else lambda scene: scene.cleaner.clean_logs()
+
+
 def table(records):
     """The offset of the current value of each key."""
     last = {text[0]: (offset, text) for offset, text in sorted(records)}
@@ -47,7 +61,7 @@ def table(records):
 
 
 @pytest.mark.parametrize("seed", range(10))
-async def test_compaction_never_changes_the_table_that_a_consumer_builds(seed):
+async def test_compaction_never_changes_the_table_that_a_consumer_builds(seed, compact):
     chance = random.Random(seed)
     scene = CleanedScene(is_compacted=True, segment_bytes=300, delete_retention_ms=0)
     written = {}
@@ -72,7 +86,7 @@ async def test_compaction_never_changes_the_table_that_a_consumer_builds(seed):
             case "end":
                 end(who)
             case "clean":
-                await scene.cleaner.clean_logs()
+                await compact(scene)
             case "lag":
                 leader = chance.choice(scene.row.isr)
                 scene.brokers.lagging = {chance.choice(IDS)} - {leader}
@@ -114,12 +128,12 @@ async def test_a_log_is_due_when_it_is_dirty_enough():
         assert is_due(log, cleanable_end_offset(log, policy, NOW_MS), policy, NOW_MS) == expected
 
 
-async def test_records_that_are_not_replicated_are_neither_deleted_nor_replace_others():
+async def test_records_that_are_not_replicated_are_neither_deleted_nor_replace_others(compact):
     scene = CleanedScene(is_compacted=True, retention_ms=0)
     scene.write("a=1", timestamp=5)
     scene.brokers.running.remove(13)
     scene.write("a=2", timestamp=5)
-    await scene.cleaner.clean_logs()
+    await compact(scene)
     assert scene.visible() == [0]
 
 
@@ -132,7 +146,7 @@ async def test_a_record_without_a_timestamp_ages_from_when_it_was_written():
         assert scene.visible() == expected
 
 
-async def test_a_compaction_is_dropped_if_its_log_is_truncated_meanwhile(monkeypatch):
+async def test_a_compaction_is_dropped_if_its_log_is_truncated_meanwhile(monkeypatch, compact):
     scene = CleanedScene(is_compacted=True)
     scene.write("a=1")
     scene.brokers.lagging = {12, 13}
@@ -148,7 +162,7 @@ async def test_a_compaction_is_dropped_if_its_log_is_truncated_meanwhile(monkeyp
         return work()
 
     monkeypatch.setattr(trio.to_thread, "run_sync", run_during_unclean_elections)
-    await scene.cleaner.clean_logs()
+    await compact(scene)
     assert scene.visible() == [0]
 
 
@@ -195,12 +209,59 @@ async def test_malformed_records_do_not_break_a_compaction():
     assert scene.partition.log.batches[-1].record_count == 1
 
 
-async def test_a_marker_stays_as_long_as_a_record_of_its_transaction():
+async def test_a_marker_stays_as_long_as_a_record_of_its_transaction(compact):
     scene = CleanedScene(is_compacted=True, delete_retention_ms=0)
     for sequence in range(2):
         scene.write("a=1", producer=(1, 0, sequence), attributes=TRANSACTIONAL)
         scene.end(1, is_commit=True)
     scene.write("b=1")
-    await scene.cleaner.clean_logs()
-    await scene.cleaner.clean_logs()
+    await compact(scene)
+    await compact(scene)
     assert [one.base_offset for one in scene.partition.log.batches] == [2, 3, 4]
+
+
+@pytest.mark.parametrize("timestamp", [NOW_MS, -1])
+async def test_records_stay_for_min_compaction_lag_ms(compact, timestamp):
+    scene = CleanedScene(is_compacted=True, min_lag_ms=100, segment_bytes=1)
+    scene.write("a=1", "a=2", timestamp=timestamp)
+    scene.write("a=3", timestamp=5)
+    for passed_ms, expected in ((99, [0, 1, 2]), (100, [2])):
+        scene.now_ms = NOW_MS + passed_ms
+        await compact(scene)
+        assert scene.visible() == expected
+
+
+@pytest.mark.parametrize(("is_compacted", "expected"), [(True, [1]), (False, [0, 1])])
+async def test_without_a_lag_only_the_cleanup_policy_decides(compact, is_compacted, expected):
+    scene = CleanedScene(is_compacted=is_compacted)
+    scene.write("a=1", "a=2", timestamp=NOW_MS + 1000)
+    await compact(scene)
+    assert scene.visible() == expected
+
+
+async def test_a_record_of_an_open_transaction_replaces_nothing(compact):
+    scene = CleanedScene(is_compacted=True)
+    scene.write("a=1")
+    scene.write("a=2", producer=(1, 0, 0), attributes=TRANSACTIONAL)
+    await compact(scene)
+    scene.end(1, is_commit=False)
+    await compact(scene)
+    assert scene.visible() == [0]
+
+
+async def test_later_rounds_keep_a_tombstone_until_its_horizon(compact):
+    scene = CleanedScene(is_compacted=True, delete_retention_ms=100)
+    scene.write("a=1", "a")
+    for passed_ms, expected in ((0, [1, 2]), (99, [1, 3]), (100, [4])):
+        scene.now_ms = NOW_MS + passed_ms
+        scene.write("b=1")
+        await compact(scene)
+        assert scene.visible() == expected
+
+
+@pytest.mark.parametrize("compact", ["with a full memory"], indirect=True)
+async def test_a_full_memory_compacts_nothing_in_a_cluster_that_is_not_strict(compact):
+    scene = CleanedScene(is_strict=False, is_compacted=True)
+    scene.write("a=1", "a=2")
+    await compact(scene)
+    assert scene.visible() == [0, 1]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import trio
 
-from yakt.lab.broker.compaction import Round, cleanable_end_offset, is_due, urgent_end_offset
+from yakt.lab.broker.compaction import Round, cleanable_end_offset, is_due
 from yakt.lab.broker.config import COMPACTION_INTERVAL, RETENTION_INTERVAL, BrokerConfig
 from yakt.lab.broker.log import Log
 from yakt.lab.broker.partition import Partition
@@ -103,6 +103,9 @@ class Cleaner:
                 if log.batches:
                     yield partition, log
 
+    def _compacted_logs(self, *, with_stopped: bool = False) -> Iterator[tuple[Partition, Log]]:
+        return (one for one in self._logs(with_stopped=with_stopped) if one[0].policy.is_compacted)
+
     def _expired_end_offset(self, partition: Partition, log: Log) -> int:
         return expired_end_offset(log.segments, log.high_watermark, partition.policy, self._wall_ms())
 
@@ -114,11 +117,10 @@ class Cleaner:
 
     async def _compact_logs(self, *, only_if_due: bool) -> None:
         async with self._compacting:
-            for partition, log in self._logs():
-                if partition.policy.is_compacted:
-                    end_offset = cleanable_end_offset(log, partition.policy, self._wall_ms())
-                    if not only_if_due or is_due(log, end_offset, partition.policy, self._wall_ms()):
-                        await self._compact(partition, log, end_offset, is_urgent=False)
+            for partition, log in self._compacted_logs():
+                end_offset = cleanable_end_offset(log, partition.policy, self._wall_ms())
+                if not only_if_due or is_due(log, end_offset, partition.policy, self._wall_ms()):
+                    await self._compact(partition, log, end_offset, is_urgent=False)
 
     async def _compact(self, partition: Partition, log: Log, end_offset: int, *, is_urgent: bool) -> None:
         """Run one round. That can take seconds, so a thread does it while the brokers serve and send heartbeats."""
@@ -140,17 +142,17 @@ class Cleaner:
             if not await self._compact_urgently(goal):
                 self._delete_oldest(goal)
 
-    def _compacted_logs(self) -> list[tuple[Partition, Log]]:
-        logs = self._logs(with_stopped=True) if self._config.has_compaction else ()
-        return [(partition, log) for partition, log in logs if partition.policy.is_compacted]
+    def _logs_to_compact_urgently(self) -> list[tuple[Partition, Log]]:
+        logs = self._compacted_logs(with_stopped=True) if self._config.has_compaction else ()
+        return sorted(logs, key=lambda one: one[1].size, reverse=True)
 
     async def _compact_urgently(self, goal: int) -> bool:
         """Give each log one round, until only `goal` bytes are in use. Returns whether any log needed one."""
         has_worked = False
-        for partition, log in sorted(self._compacted_logs(), key=lambda one: one[1].size, reverse=True):
+        for partition, log in self._logs_to_compact_urgently():
             if self._replicas.memory.used <= goal:
                 break
-            end_offset = urgent_end_offset(log, partition.policy, self._wall_ms())
+            end_offset = cleanable_end_offset(log, partition.policy, self._wall_ms(), is_urgent=True)
             if end_offset > log.clean_offset:
                 await self._compact(partition, log, end_offset, is_urgent=True)
                 has_worked = True
@@ -159,7 +161,7 @@ class Cleaner:
     def _delete_oldest(self, goal: int) -> None:
         """The oldest records of a compacted topic are still current, so other topics go first while they have more."""
         memory = self._replicas.memory
-        compacted = {log for partition, _ in self._compacted_logs() for log in partition.logs.values()}
+        compacted = {log for partition, _ in self._logs_to_compact_urgently() for log in partition.logs.values()}
         memory.make_room(goal, spared=compacted if memory.used_by(compacted) <= memory.limit / 2 else set())
         size = f"{memory.limit / 2**20:g} MiB"
         self._report_once(f"the records have filled their {size} of memory; from now on the oldest are deleted", "full")

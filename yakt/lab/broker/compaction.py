@@ -14,6 +14,8 @@ those keys. Offsets never change, so gaps appear, both between batches and withi
 A `Round` takes what it needs from the log when it is created. So it can run in a thread while the log grows.
 """
 
+from collections.abc import Iterator
+
 from yakt.errors import CodecError
 from yakt.lab.broker.batches import ProducedBatch
 from yakt.lab.broker.log import BATCH_OVERHEAD, Log, Replacements
@@ -25,15 +27,38 @@ URGENT_ROUND_BYTES = 2 * 2**20
 """The dirty bytes of a round for which producers are waiting, unless the clean section is larger."""
 
 
-def cleanable_end_offset(log: Log, policy: CleanupPolicy, now_ms: int) -> int:
-    """Where a round ends: at the last stable offset, the active segment, or one that `min.compaction.lag.ms` keeps."""
+def cleanable_end_offset(log: Log, policy: CleanupPolicy, now_ms: int, *, is_urgent: bool = False) -> int:
+    """Where a round ends: at the last stable offset, or before the records that `min.compaction.lag.ms` keeps.
+
+    A round is urgent if the memory is full. The same rules apply then, but to single batches instead of closed
+    segments, because the active segment may be larger than the memory.
+    """
     end_offset = log.clean_offset
-    for segment in log.segments:
-        if segment.end_offset > log.clean_offset:
-            if segment.is_active or _is_too_new(segment.max_timestamp, policy, now_ms):
-                break
-            end_offset = segment.end_offset
+    for next_end_offset, max_timestamp in _dirty_batches(log) if is_urgent else _closed_dirty_segments(log):
+        if policy.min_lag_ms > 0 and max_timestamp > now_ms - policy.min_lag_ms:
+            break
+        end_offset = next_end_offset
     return min(end_offset, log.stable_offset)
+
+
+def _closed_dirty_segments(log: Log) -> Iterator[tuple[int, int]]:
+    for segment in log.segments:
+        if segment.end_offset > log.clean_offset and not segment.is_active:
+            yield segment.end_offset, segment.max_timestamp
+
+
+def _dirty_batches(log: Log) -> Iterator[tuple[int, int]]:
+    """Each round also reads the clean section. Taking at least as many dirty bytes keeps the total work linear."""
+    clean_size = sum(len(batch.data) + BATCH_OVERHEAD for batch in log.between(0, log.clean_offset))
+    left = max(clean_size, URGENT_ROUND_BYTES)
+    for batch in log.between(log.clean_offset, log.end_offset):
+        timestamp = batch.max_timestamp
+        if timestamp < 0:  # Only the segment knows when such a batch was written.
+            timestamp = next(one.max_timestamp for one in log.segments if one.end_offset >= batch.end_offset)
+        yield batch.end_offset, timestamp
+        left -= len(batch.data) + BATCH_OVERHEAD
+        if left <= 0:
+            return
 
 
 def is_due(log: Log, end_offset: int, policy: CleanupPolicy, now_ms: int) -> bool:
@@ -43,26 +68,6 @@ def is_due(log: Log, end_offset: int, policy: CleanupPolicy, now_ms: int) -> boo
     if any(now_ms - one.first_timestamp > policy.max_lag_ms for one in dirty):
         return True
     return sum(one.size for one in dirty) > policy.min_dirty_ratio * sum(one.size for one in cleanable)
-
-
-def urgent_end_offset(log: Log, policy: CleanupPolicy, now_ms: int) -> int:
-    """Where a round ends if the memory is full. Segments do not count then, because one may be larger than the memory.
-
-    Each round also reads the clean section. Taking at least as many dirty bytes keeps the total work linear.
-    """
-    clean_size = sum(len(batch.data) + BATCH_OVERHEAD for batch in log.between(0, log.clean_offset))
-    left = max(clean_size, URGENT_ROUND_BYTES)
-    end_offset = log.clean_offset
-    for batch in log.between(log.clean_offset, log.stable_offset):
-        if left <= 0 or _is_too_new(batch.max_timestamp, policy, now_ms):
-            break
-        left -= len(batch.data) + BATCH_OVERHEAD
-        end_offset = batch.end_offset
-    return end_offset
-
-
-def _is_too_new(timestamp: int, policy: CleanupPolicy, now_ms: int) -> bool:
-    return policy.min_lag_ms > 0 and timestamp > now_ms - policy.min_lag_ms
 
 
 class Round:
