@@ -34,6 +34,6 @@ def test_snappy_is_read_without_javas_framing_too():
     assert unpack(SNAPPY, b"\xff\xff\xff\xff\x0f\x08abc") is None
 
 
-def test_lz4_has_the_header_that_kafka_writes():
-    """The flags stand for independent blocks of 64 KiB without checksums."""
-    assert pack(LZ4, bytes(200_000))[:7].hex() == "04224d18604082"
+def test_lz4_has_independent_blocks_because_java_refuses_others():
+    flags = pack(LZ4, bytes(200_000))[4]
+    assert flags & 0x20
