@@ -1,1 +1,32 @@
-"""The active controller: turns commands, and its own background work, into metadata records. Pure."""
+"""The active controller: turns commands, and its own background work, into metadata records. Pure.
+
+Start with `active`, which holds the leader's state, and `decide`, which names the function for each command.
+
+How a decision is made:
+    `decision`, `delta`: its inputs and its result, and the uncommitted state on which it is made.
+    `idempotency`, `preconditions`, `mutation_quotas`, `policies`: the checks around a command.
+    `warnings`, `access_warnings`, `config_warnings`: what the answer says about a risky change.
+    `record_writer`, `origin_tags`, `image_hashes`: how its records reach the log, and what is added to them.
+    `background`: the work that nobody has asked for.
+
+Brokers:
+    `registrations`, `heartbeats`, `sessions`: how a broker joins, is fenced and shuts down.
+    `crashes`, `handovers`: fencing a crashed broker early, and fencing none if the fault may be the leader's.
+    `signs`, `auto_demotion`, `demotion`: brokers that send heartbeats, but do not serve.
+
+Topics and partitions:
+    `topics`, `assignments`, `placement`: which partitions exist, and which brokers hold them.
+    `partitions`, `partition_change`, `partition_jobs`: changes of one partition, and of all that a broker holds.
+    `leader_election`, `eligible_leaders`, `replaced_disks`: which replica may lead.
+    `preferred_leaders`, `periodic_elections`: elections in many partitions, on request and at intervals.
+
+Configs:
+    `configs`, `config_rules`, `broker_configs`: changes of configs, and their validation.
+
+Clients:
+    `acls`, `acl_selection`, `scram`, `tokens`: permissions and credentials.
+    `quotas`, `producers`: client quotas and producer ids.
+
+The cluster:
+    `features`, `voters`, `controllers`: feature levels, the set of voters, and Kafka's controllers as observers.
+"""
