@@ -268,10 +268,10 @@ async def test_a_follower_answers_not_controller(autojump_clock: trio.testing.Mo
         epoch = alone.node.driver.core.epoch
         found = await client.ask(apis.FETCH, 17, fetching(epoch, 0, 0))
         [[partition]] = [topic.partitions for topic in found.responses]
-        assert partition.error_code in (6, 74)
+        assert partition.error_code == 8
         assert partition.current_leader.leader_id == -1
         assert found.node_endpoints == ()
-        assert trio.current_time() - began >= 0.29 or partition.error_code == 74
+        assert trio.current_time() - began >= 0.29
         nursery.cancel_scope.cancel()
 
 
@@ -311,7 +311,7 @@ async def test_a_fetch_waits_until_the_address_of_the_leader_is_known(autojump_c
         began = trio.current_time()
         found = await client.ask(apis.FETCH, 17, fetching(follower.node.driver.core.epoch, 0, 0))
         [[partition]] = [topic.partitions for topic in found.responses]
-        assert (partition.error_code, partition.current_leader.leader_id, found.node_endpoints) == (6, -1, ())
+        assert (partition.error_code, partition.current_leader.leader_id, found.node_endpoints) == (8, -1, ())
         assert trio.current_time() - began == pytest.approx(0.3)
 
 

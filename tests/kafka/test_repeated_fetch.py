@@ -64,7 +64,7 @@ async def test_other_requests_and_other_epochs_are_answered_as_always(server) ->
     end = await follow(server, client)
     await write(server)
     answer = await client.ask(apis.FETCH, 17, fetching(17, end, epoch=2))
-    assert answer.responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
+    assert answer.responses[0].partitions[0].error_code == ErrorCode.BROKER_NOT_AVAILABLE
     await follow(server, client)
     assert (await client.ask(apis.API_VERSIONS, 3, connections.ApiVersionsRequest("a", "1"))).error_code == 0
     await follow(server, client)

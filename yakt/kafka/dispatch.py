@@ -3,8 +3,8 @@ frames or sockets.
 """
 
 import time
-from collections.abc import Callable
-from typing import Any, Protocol
+from collections.abc import Awaitable, Callable
+from typing import Any, Protocol, TypeVar
 
 import attrs
 import trio
@@ -27,12 +27,12 @@ from yakt.kafka.request_context import Caller, FindAddress, RequestContext
 from yakt.metadata.answers import Result
 from yakt.metadata.errors import inconsistent_cluster_id
 from yakt.node.interface import ControllerService, Observer, SharedResult
-from yakt.raft.messages import Error, FetchRequest, FetchResponse
+from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
 
 OPERATIONS_AT_ONCE = 1000
 """How many operations of one request are submitted together. Other clients are served in between."""
 FETCH_LEADER_TIMEOUT_S = 0.3
-"""How long a Fetch waits for a leader. A broker that is told that there is no leader fetches again without a pause."""
+"""How long a Fetch waits for a leader. A broker that is refused fetches again without a pause."""
 DESCRIBE_LEADER_TIMEOUT_S = 5.0
 """How long DescribeCluster waits for a leader. A tool that is told that there is no leader gives up after a minute
 without asking again.
@@ -52,6 +52,7 @@ that wait.
 The response's `throttle_time_ms` cannot replace the delay. After a throttle of 1.5 s, brokers of 3.9.1 and 4.4.0 let
 their next heartbeat time out before it was sent, even with the default interval.
 """
+_Fetch = TypeVar("_Fetch", FetchRequest, FetchSnapshotRequest)
 _FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
 
@@ -354,11 +355,8 @@ class Dispatcher:
             self._note_broker(request.replica.id)
         observer = self._open_observer()
         shared = await observer.fetch(request, self.received_at)
-        if self._has_no_leader(shared.message):
-            with trio.move_on_after(FETCH_LEADER_TIMEOUT_S):
-                while self._has_no_leader(shared.message):
-                    await self._service.wait_leader_change()
-                    shared = await observer.fetch(request, self.received_at)
+        if self._is_dead_end(shared.message):
+            shared = await self._hold_for_leader(observer.fetch, request, shared)
         response = shared.message
         if response.error is Error.INCONSISTENT_CLUSTER_ID:
             self._warn(
@@ -404,21 +402,40 @@ class Dispatcher:
             self._last_high_watermark = response.high_watermark
         return _encode_once(header, shared, lambda: fetch.answer_fetch(response, self._settings.find_address))
 
-    def _has_no_leader(self, response: FetchResponse) -> bool:
-        """Whether the response names no leader, or one whose address is unknown."""
+    def _is_dead_end(self, response: FetchResponse | FetchSnapshotResponse) -> bool:
+        """Whether the response is a refusal that gives the client no working leader to turn to."""
+        if response.error is not Error.NOT_LEADER_OR_FOLLOWER:
+            return response.error is Error.UNKNOWN_LEADER_EPOCH
         leader_id = response.leader_id
-        return response.error is Error.NOT_LEADER_OR_FOLLOWER and (
-            leader_id is None or self._settings.find_address(leader_id) is None
-        )
+        return leader_id is None or self._service.leader_id is None or self._settings.find_address(leader_id) is None
+
+    async def _hold_for_leader(
+        self, ask: Callable[[_Fetch, float], Awaitable[SharedResult[Any]]], request: _Fetch, shared: SharedResult[Any]
+    ) -> SharedResult[Any]:
+        """Ask again at each change of the leader. If that gives no better response in time, make the fetch fail.
+
+        Brokers of Kafka 4.3 and later ask another node only after a request to their leader has failed. They do not
+        count NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH or any response of a lower epoch as a failure. So a former
+        leader that cannot learn of its successor would keep them until they are fenced. BROKER_NOT_AVAILABLE in the
+        broker's own epoch is a failure, and one that the broker does not log. Tools get the original error.
+        """
+        with trio.move_on_after(FETCH_LEADER_TIMEOUT_S):
+            while self._is_dead_end(shared.message):
+                await self._service.wait_leader_change()
+                shared = await ask(request, self.received_at)
+            return shared
+        failure = replace(shared.message, error=Error.BROKER_NOT_AVAILABLE, leader_id=None, epoch=request.epoch)
+        return shared if request.replica is None else SharedResult(failure)
 
     async def _fetch_snapshot(self, header: Header, body: Any) -> Any:
         request = fetch.read_fetch_snapshot(body)
         if request is None:
             return fetch.refuse_fetch_snapshot(body)
-        shared, find_address = (
-            await self._open_observer().fetch_snapshot(request, self.received_at),
-            self._settings.find_address,
-        )
+        observer = self._open_observer()
+        shared = await observer.fetch_snapshot(request, self.received_at)
+        if self._is_dead_end(shared.message):
+            shared = await self._hold_for_leader(observer.fetch_snapshot, request, shared)
+        find_address = self._settings.find_address
         return _encode_once(header, shared, lambda: fetch.answer_fetch_snapshot(request, shared.message, find_address))
 
     def _open_observer(self) -> Observer:

@@ -218,11 +218,11 @@ class RaftCore:
         # Every commit needs several events of these three types. Comparing types is much faster than pattern matching.
         if type(event) is Received:
             source, leader_id = event.source, quorum.election.leader_id
-            if isinstance(source, int) and quorum.trust.drops(effects, source, event.message, quorum.epoch, leader_id):
-                return effects.in_order
-            if pace.sync_since != NEVER and quorum.disk_hangs(now) and slow_disk.sits_out(quorum, event.message):
-                return effects.in_order
-            if quorum.unreachable and isinstance(source, int):
+            if isinstance(source, int):  # An outside observer changes no state, and is always answered.
+                if quorum.trust.drops(effects, source, event.message, quorum.epoch, leader_id):
+                    return effects.in_order
+                if pace.sync_since != NEVER and quorum.disk_hangs(now) and slow_disk.sits_out(quorum, event.message):
+                    return effects.in_order
                 quorum.unreachable.discard(source)
             self._receive(effects, source, event.message, event.correlation)
         elif type(event) is Flushed:

@@ -15,7 +15,7 @@ from yakt.raft.roles import Leader
 
 
 def sits_out(quorum: Quorum, message: Message) -> bool:
-    """Whether to drop a message while the disk hangs, because it could change quorum-state."""
+    """Whether to drop a peer's message while the disk hangs, because it could change quorum-state."""
     names_first_leader = quorum.election.leader_id is None and getattr(message, "leader_id", None) is not None
     return isinstance(message, VoteRequest | VoteResponse) or message.epoch > quorum.epoch or names_first_leader
 

@@ -10,7 +10,7 @@ from typing import Any, Literal
 import attrs
 import trio
 
-from tests.kafka.fake.channels import LOST, PAUSE_S, Channel, Connection
+from tests.kafka.fake.channels import LOST, Channel, Connection
 from tests.kafka.fake.health import BrokenChannelError, BrokerHealth, ExitedError
 from tests.kafka.fake.raft_client import RaftClient
 from yakt.ids import Uuid
@@ -24,6 +24,8 @@ from yakt.net.address import Address
 REGISTRATION_S = 60.0
 FETCH_S = 2.0
 STARTING_PAUSE_S, RETRY_S = 0.01, 0.02
+ROUND_TRIP_S = 0.002
+"""The least time that a fetch takes. Without it, a broker that spins would stop a simulated clock."""
 ANONYMOUS = bytes.fromhex("00000555736572 0a414e4f4e594d4f5553 0000".replace(" ", ""))
 """The principal User:ANONYMOUS, as `DefaultPrincipalData` 0."""
 
@@ -41,6 +43,7 @@ class FakeBroker:
     previous_epoch: int = -1
     state: State = "STARTING"
     epoch: int = -1
+    fetches: int = 0
     times_fenced: int = 0
     """How often it was fenced while it was running."""
     errors: list[str] = attrs.Factory(list)
@@ -104,14 +107,22 @@ class FakeBroker:
     # --- The metadata log
 
     async def _follow(self) -> None:
+        """Fetch as Kafka 4.4.0 does (`KafkaRaftClient.maybeSendFetchToBestNode`).
+
+        No timer makes the broker leave its leader. It asks another node only during the backoff after a request to the
+        leader has failed, and a response such as NOT_LEADER_OR_FOLLOWER is no failure.
+        """
         connection: Connection | None = None
-        anywhere = True
-        last_heard = trio.current_time()
+        backoff_ends: dict[Address, float] = {}
         try:
             while True:
+                await trio.sleep(ROUND_TRIP_S)
                 while self.is_paused:
                     await self.changed.wait()
-                address = self._any_address() if anywhere else self.raft_client.leader_address or self._any_address()
+                address = self._best_address({one for one, end in backoff_ends.items() if end > trio.current_time()})
+                if address is None:
+                    continue
+                self.fetches += 1
                 try:
                     if connection is not None and connection.address != address:
                         connection.close()
@@ -123,13 +134,10 @@ class FakeBroker:
                     if connection is not None:
                         connection.close()
                     connection = None
-                    anywhere = trio.current_time() - last_heard > FETCH_S or self.raft_client.leader_address is None
-                    await trio.sleep(PAUSE_S)
-                    continue
-                last_heard = trio.current_time()
-                anywhere = not handled or self.raft_client.leader_address is None
+                    handled = False
+                if not handled:
+                    backoff_ends[address] = trio.current_time() + RETRY_S
                 self._change()
-                await trio.sleep(0 if handled else RETRY_S)
         except ExitedError as exc:
             self.health.exited = str(exc)
             self._stop_asked.set()
@@ -138,8 +146,13 @@ class FakeBroker:
             if connection is not None:
                 connection.close()
 
-    def _any_address(self) -> Address:
-        return random.choice(self.raft_client.bootstrap or tuple(self.raft_client.static.values()))
+    def _best_address(self, backing_off: set[Address]) -> Address | None:
+        leader = self.raft_client.leader_address
+        if leader is not None and leader not in backing_off:
+            return leader
+        known = self.raft_client.bootstrap or self.raft_client.static.values()
+        ready = [address for address in known if address not in backing_off]
+        return random.choice(ready) if ready else None
 
     async def _fetch_once(self, connection: Connection) -> bool:
         request = self.raft_client.request()

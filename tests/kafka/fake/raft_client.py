@@ -107,8 +107,8 @@ class RaftClient:
     # --- Responses
 
     def on_fetch(self, answer: wire.FetchResponse) -> bool:
-        """Handle the response to a Fetch. Returns whether to continue with the leader; otherwise the next Fetch goes
-        to any node, after a pause. Raises ExitedError."""
+        """Handle the response to a Fetch. Returns False if the request counts as failed, so that the next Fetch goes
+        to another node. Raises ExitedError."""
         if answer.error_code:
             return self._handle_error(answer.error_code)
         if len(answer.responses) != 1 or answer.responses[0].topic_id != METADATA_TOPIC_ID:
