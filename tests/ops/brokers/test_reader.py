@@ -158,6 +158,23 @@ async def test_configs_and_hidden_topics_are_found_beyond_the_first_request(clus
         cluster.client.ask("TOPIC DELETE", name)
 
 
+async def test_each_broker_is_asked_for_its_own_settings(cluster):
+    ids = {cluster.address(one): one for one in cluster.broker_ids}
+    keys = (*reader.KEYS, *reader.REPLICATION_KEYS)
+
+    def alter(address, api, response):
+        if api is not apis.DESCRIBE_CONFIGS or response.results[0].resource_name != str(ids[address]):
+            return response
+        [result] = response.results
+        own = tuple(replace(result.configs[0], name=key, value=result.resource_name) for key in keys)
+        return replace(response, results=(replace(result, configs=own),))
+
+    description = await describe(cluster, alter)
+    for one in cluster.broker_ids:
+        found = {key: config.value for key, config in description.broker_configs[one].items()}
+        assert found | description.replication_configs[one] == dict.fromkeys(keys, str(one))
+
+
 async def test_a_live_broker_without_our_listener_is_a_doubt(cluster):
     def alter(_, api, response):
         return replace(response, brokers=response.brokers[:-1]) if api.name == "Metadata" else response

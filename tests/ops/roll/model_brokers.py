@@ -1,6 +1,6 @@
 """Brokers in memory for whole rolls on a virtual clock. Unlike simulated ones, they can return from a restart broken.
 
-As in Kafka, a leader drops followers that cannot fetch from it only after `shrink_s`.
+As in Kafka, a leader drops followers that cannot fetch from it only after `shrink_s`, or as its `lag_ms` says.
 """
 
 import json
@@ -11,9 +11,10 @@ from types import SimpleNamespace
 import trio
 from msgspec.structs import replace
 
-from tests.ops.brokers.descriptions import described, quorum
+from tests.ops.brokers.descriptions import NOW_MS, described, quorum
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import list_offsets, replicas, topics
+from yakt.ops.brokers.description import REPLICA_LAG, Doubt
 from yakt.ops.brokers.liveness import Liveness
 from yakt.ops.roll import rolling
 from yakt.ops.roll.report import Report
@@ -21,6 +22,8 @@ from yakt.ops.roll.roll_file import Entry, open_roll_file
 from yakt.ops.roll.rounds import Rules
 
 DOWN_S = 3
+LIFE_S = 20
+"""How long a server runs if it has the fault "dies" or "keeps crashing"."""
 
 
 @dataclass
@@ -46,6 +49,8 @@ class ModelBrokers:
         self.change, self.faults, self.down_until = None, {}, {}
         self.demoted, self.restarted, self.rows, self.doubts = set(), [], [], []
         self.shrink_s, self.catch_up_s, self.election_error = 45, 0, 0
+        self.voters, self.lag_ms, self.minimums, self.uncommitted_until = (1,), {}, {}, {}
+        self.port_refused = trio.Event()
 
         async def run_commands(restarts, *_):
             for server in restarts.watchers:
@@ -56,6 +61,12 @@ class ModelBrokers:
         async def connect(watcher):
             watcher.is_reachable = True
 
+        async def watch(watcher):
+            await self.port_refused.wait()
+            self.port_refused = trio.Event()
+            watcher.stopped.set()
+
+        monkeypatch.setattr(rolling.StopWatcher, "watch", watch)
         monkeypatch.setattr(rolling, "describe_cluster", ModelBrokers.describe)
         monkeypatch.setattr(rolling.Restarts, "run", run_commands)
         monkeypatch.setattr(rolling.StopWatcher, "connect", connect)
@@ -91,7 +102,20 @@ class ModelBrokers:
                 one.first_epoch = one.epoch + 1
 
     def _down(self):
-        return {one for one, until in self.down_until.items() if trio.current_time() < until}
+        def is_down(fault, age_s):
+            if fault == "keeps crashing":
+                return age_s % (LIFE_S + 5) > LIFE_S
+            return age_s < 0 or (fault == "dies" and age_s > LIFE_S)
+
+        now = trio.current_time()
+        return {one for one, until in self.down_until.items() if is_down(self.faults.get(one), now - until)}
+
+    def _quorum(self):
+        down = self._down().intersection(self.voters)
+        if 2 * len(down) >= len(self.voters):
+            return None
+        now_ms = NOW_MS + round(1000 * trio.current_time())
+        return quorum(sorted(self.voters, key=down.__contains__), dict.fromkeys(down, 0), now_ms=now_ms)
 
     def _offline(self, partition):
         is_lost = len(partition.replicas) == 1 and self.faults.get(partition.replicas[0]) == "no disk"
@@ -113,12 +137,21 @@ class ModelBrokers:
                 caught_up = trio.current_time() - self.catch_up_s
                 one.isr = tuple(n for n in online if n in in_sync or self.down_until.get(n, -inf) <= caught_up)
             else:
-                one.isr = (one.leader,) if trio.current_time() - one.led_since >= self.shrink_s else in_sync
+                shrink_s = 1.5 * self.lag_ms.get(one.leader, 0) / 1000 or self.shrink_s
+                one.isr = (one.leader,) if trio.current_time() - one.led_since >= shrink_s else in_sync
 
     async def describe(self):
         await trio.sleep(0.01)
         self._advance()
-        found = described([], count=self.count, fenced=self._down(), quorum=quorum((1,)), doubts=[*self.doubts])
+        found = described(
+            [],
+            count=self.count,
+            fenced=self._down(),
+            minimums=self.minimums,
+            quorum=self._quorum(),
+            doubts=[*self.doubts] if self._quorum() else [Doubt("no active controller")],
+            replication_configs={one: {REPLICA_LAG: str(ms)} for one, ms in self.lag_ms.items()},
+        )
         partitions = tuple(
             replicas.MetadataResponsePartition(0, n, one.leader, one.epoch, one.replicas, one.isr, self._offline(one))
             for n, one in enumerate(self.partitions)
@@ -126,7 +159,7 @@ class ModelBrokers:
         return replace(found, topics=[replace(found.topics[0], partitions=partitions)])
 
     async def probe(self):
-        return Liveness(None, None, quorum((1,)), None, {*range(11, 11 + self.count)} - self._down(), {})
+        return Liveness(None, None, self._quorum(), None, {*range(11, 11 + self.count)} - self._down(), {})
 
     async def ask_any(self, _api, request, _trouble_of):
         """Answer ElectLeaders."""
@@ -146,7 +179,8 @@ class ModelBrokers:
         for asked in request.topics[0].partitions:
             one = self.partitions[asked.partition_index]
             position = (one.end, one.epoch) if asked.timestamp == list_offsets.LATEST else (one.start, one.first_epoch)
-            if request.replica_id == -1 and self.faults.get(broker) == "cannot lead":
+            is_slow = trio.current_time() < self.uncommitted_until.get(broker, 0)
+            if request.replica_id == -1 and (is_slow or self.faults.get(broker) == "cannot lead"):
                 position = (one.end - 1, one.epoch)  # the high watermark
             results.append(list_offsets.ListOffsetsPartitionResponse(asked.partition_index, 0, -1, *position))
         return list_offsets.ListOffsetsResponse(topics=(list_offsets.ListOffsetsTopicResponse("orders", results),))

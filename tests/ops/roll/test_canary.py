@@ -7,10 +7,13 @@ from tests.ops.reassign.executor.model_cluster import later
 from tests.ops.roll.model_brokers import ModelBrokers, Partition
 from yakt.kafka.error_codes import ErrorCode
 from yakt.ops.brokers.description import Doubt
+from yakt.ops.roll.rounds import RollRefusedError
 
 RING = [[11, 12, 13], [12, 13, 14], [13, 14, 15], [14, 15, 16], [15, 16, 11], [16, 11, 12]]
 """The racks make the order of restarts 11, 14, 12, 15, 13, 16."""
 LOST = "broker {} has lost all its followers".format
+FAILED = " {} was back after its restart, but has not kept running".format
+DEDICATED, COMBINED = (1, 2, 3), (11, 12, 13)
 
 
 @pytest.fixture
@@ -130,3 +133,135 @@ async def test_a_canary_that_one_slow_follower_has_left_alone_neither_stops_the_
     later(nursery, 10, fall_behind)
     assert await kafka.roll(only=frozenset([11, 14]), timeout_s=100, except_unavoidable=True) == "finished"
     assert kafka.canaries == [[11], [14]]
+
+
+# --- controllers
+
+
+@pytest.mark.parametrize(
+    ("voters", "only", "canaries"),
+    [(DEDICATED, "all", [[11], [2]]), (COMBINED, "all", [[14], [12]]), (COMBINED, "controllers", [[12]])],
+)
+async def test_healthy_controllers_add_at_most_one_watch_even_if_the_roll_is_resumed(kafka, voters, only, canaries):
+    kafka.voters = voters
+    assert await kafka.roll(canary_s=0, only=only) == "finished"
+    expected_s = trio.current_time() + 47 * len(canaries)
+    start = trio.current_time()
+    assert await kafka.roll(kill_after_s=expected_s - 2, only=only) == "killed"
+    assert await kafka.roll(only=only) == "finished"
+    assert (kafka.canaries, trio.current_time() - start) == (canaries, pytest.approx(expected_s, abs=3))
+
+
+@pytest.mark.parametrize("change", ["dies", "keeps crashing"])
+@pytest.mark.parametrize(
+    ("voters", "only", "first", "second"),
+    [(DEDICATED, "controllers", 2, 3), (COMBINED, "controllers", 12, 13), (DEDICATED, "brokers", 11, 14)],
+)
+async def test_a_server_that_fails_after_its_start_stops_the_roll_there(kafka, change, voters, only, first, second):
+    kafka.voters, kafka.change, kafka.catch_up_s = voters, change, 4
+    assert (FAILED(first) in await kafka.roll(only=only, timeout_s=1800), trio.current_time() < 110) == (True, True)
+    await trio.sleep(10)
+    assert (FAILED(first) in await kafka.roll(only=only), kafka.restarted) == (True, [first])
+    kafka.restart(first)  # The operator repairs the server, but not the command.
+    assert (FAILED(second) in await kafka.roll(only=only), kafka.restarted) == (True, [first, second])
+    kafka.restart(second)
+    kafka.change = None
+    assert await kafka.roll(only=only) == "finished"
+
+
+async def test_a_sole_controller_that_dies_stops_the_roll_long_before_the_timeout(kafka):
+    kafka.change = "dies"
+    reason = await kafka.roll(kill_after_s=100, only="controllers", timeout_s=1800, except_unavoidable=True)
+    assert reason == "no active controller"
+
+
+async def test_crashes_that_are_too_short_for_the_quorum_to_report_stop_the_roll_too(kafka, nursery):
+    def crash():
+        kafka.port_refused.set()
+
+    kafka.voters = DEDICATED
+    for seconds in range(20, 200, 20):
+        later(nursery, seconds, crash)
+    assert (FAILED(2) in await kafka.roll(only="controllers", timeout_s=1800), kafka.restarted) == (True, [2])
+
+
+async def test_a_combined_server_is_watched_even_if_it_leads_nothing(kafka):
+    kafka.voters, kafka.change, kafka.demoted = COMBINED, "dies", {12}
+    assert (FAILED(12) in await kafka.roll(only="controllers"), kafka.restarted) == (True, [12])
+
+
+@pytest.mark.parametrize(("paused", "canaries"), [(1, [[2]]), (3, [[2]]), (2, [[2], [2], [2, 3]])])
+async def test_a_pause_of_a_controller_stops_nothing(kafka, nursery, paused, canaries):
+    kafka.voters = DEDICATED
+    later(nursery, 20, lambda: kafka.restart(paused))
+    assert (await kafka.roll(only="controllers"), kafka.canaries) == ("finished", canaries)
+
+
+async def test_pauses_of_two_canaries_are_not_added_up(kafka, nursery):
+    kafka.voters = DEDICATED
+    later(nursery, 20, lambda: kafka.restart(2))
+    later(nursery, 100, lambda: kafka.restart(3))
+    assert (await kafka.roll(only="controllers"), kafka.canaries[-1]) == ("finished", [1, 2, 3])
+
+
+async def test_a_brokers_verdict_in_an_older_file_does_not_vouch_for_a_controller(kafka):
+    kafka.path.write_text(
+        '{"yakt_roll":1,"cluster":"model"}\n{"id":11,"state":"done","canary":"passed"}\n{"id":2,"state":"done"}\n'
+    )
+    kafka.voters, kafka.faults[2], kafka.down_until[2] = DEDICATED, "dies", 0
+    assert (FAILED(2) in await kafka.roll(only="all"), kafka.restarted) == (True, [])
+
+
+async def test_a_roll_does_not_succeed_while_a_restarted_server_is_down_unless_that_is_skipped(kafka, nursery):
+    kafka.voters, only = DEDICATED, frozenset([11, 2])
+    later(nursery, 70, lambda: kafka.restart(11, down_s=1000))
+    assert (FAILED(11) in await kafka.roll(only=only), kafka.restarted) == (True, [11, 2])
+    assert await kafka.roll(only=only, skip=frozenset([11])) == "finished"
+
+
+# --- how long harm is waited for
+
+
+@pytest.mark.parametrize(("change", "shows_after_s"), [("cannot lead", 50), ("no disk", 4)])
+async def test_a_minute_of_damage_stops_the_roll(kafka, change, shows_after_s):
+    kafka.partitions.append(Partition((11,), 11, (11,)))
+    kafka.change = change
+    assert (await kafka.roll(timeout_s=1800, except_unavoidable=True)).startswith("broker 11 ")
+    assert trio.current_time() == pytest.approx(shows_after_s + 60, abs=3)
+
+
+async def test_neither_shorter_damage_nor_a_long_catch_up_stops_the_roll(kafka, nursery):
+    kafka.shrink_s, kafka.catch_up_s = 0, 200
+    for start_s in (260, 320):
+        later(nursery, start_s, lambda: kafka.faults.update({11: "cannot lead"}))
+        later(nursery, start_s + 50, kafka.faults.clear)
+    assert await kafka.roll(timeout_s=1800, only=frozenset([11, 14])) == "finished"
+    assert str(kafka.rows).count(LOST(11)) == 2
+
+
+# --- brokers with different settings
+
+
+@pytest.mark.parametrize(
+    ("own", "parallel", "seconds"),
+    [({11: 60_000}, 1, 92), ({14: 60_000}, 1, 17), ({11: 60_000}, 2, 92), ({14: 60_000}, 2, 92), ({11: 200}, 1, 0.4)],
+)
+async def test_a_watch_lasts_as_long_as_its_slowest_canary_needs(kafka, own, parallel, seconds):
+    kafka.voters, kafka.lag_ms = DEDICATED, dict.fromkeys(range(11, 17), 10_000) | own
+    assert await kafka.roll(only="all", parallel=parallel) == "finished"
+    assert [row["ms"] / 1000 for row in kafka.rows if row["_"] == "canary"] == [seconds, 47]
+
+
+@pytest.mark.parametrize(("patient", "is_blamed"), [(11, True), (14, False)])
+async def test_followers_get_the_time_that_their_own_leader_allows_them(kafka, patient, is_blamed):
+    kafka.lag_ms = {11: 10_000, 14: 10_000, patient: 60_000}
+    kafka.uncommitted_until[14] = 150
+    assert await kafka.roll(parallel=2) == "finished"
+    assert ("followers do not fetch from broker 14" in str(kafka.rows)) == is_blamed
+
+
+async def test_a_restart_must_suit_the_min_isr_of_the_brokers_that_stay(kafka):
+    kafka.minimums = {12: 3}
+    with pytest.raises(RollRefusedError, match="without broker 11, orders:0 would be under min ISR"):
+        await kafka.roll()
+    assert await kafka.roll(only=frozenset([15])) == "finished"

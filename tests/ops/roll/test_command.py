@@ -45,8 +45,21 @@ def test_all_servers_restart_once_and_get_their_leaderships_back(cluster, rolls)
     assert (rolls.rows[-1], rolls.file.exists()) == ({"_": "ok", "done": 9, "remaining": 0, "rounds": 6}, False)
     assert rolls.values("restarted", "elected") == [1] * 6 + [0] * 3
     assert [cluster.partition("orders", number).leader for number in range(6)] == [*cluster.broker_ids]
-    assert (rolls.values("canary", "ids"), rolls.values("canary", "ms")) == ([[11, 14]], [400])
+    assert rolls.values("canary", "ids")[:2] == [[11, 14], rolls.values("round", "ids")[3]]
+    assert set(rolls.values("canary", "ms")) == {400}
     assert {"ends: 11 127.0.0.1 broker", "ends: 2 127.0.0.1 controller"} <= {*rolls.errors.splitlines()}
+
+
+def test_a_node_that_dies_while_it_is_watched_stops_the_roll(cluster, rolls):
+    rolls.start("--only", "controllers", "--canary", "1h")
+    cluster.stop(first := rolls.until("command")["id"])
+    rolls.answer(first)
+    eventually(lambda: rolls.states()[first] == "restarted")
+    cluster.start(first)
+    assert rolls.until("canary")["ids"] == [first]
+    cluster.kill(first)
+    rolls.until("waiting", f"controller {first} was back after its restart, but has not kept running")
+    assert rolls.run(pytest.fail, "--only", "controllers", "--canary", "1h", "--timeout", "0.1") == 5
 
 
 def test_roll_and_reassign_finish_while_a_broker_is_demoted(cluster, rolls, tmp_path):

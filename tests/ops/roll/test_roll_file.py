@@ -83,9 +83,11 @@ def test_the_state_before_a_restart_and_the_verdict_on_a_canary_are_stored_once(
         file.record(Entry(12, "started", before=before))
         for _ in range(2):
             file.change([12], state="done", canary="passed")
+        file.change([12], kept_running=False)
     assert path.read_bytes().removeprefix(STORED).splitlines() == [
         b'{"id":12,"state":"started","before":{"offline":[["gone",3]],"log_ends":{"id":{"0":[100,2]}}}}',
         b'{"id":12,"state":"done","canary":"passed"}',
+        b'{"id":12,"state":"done","canary":"passed","kept_running":false}',
     ]
     with open_roll_file(path) as file:
         assert file.before[12] == before

@@ -35,7 +35,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 COMMAND restarts one server. In its words, {{id}}, {{host}} and {{role}} (broker, controller or combined) are replaced:
   {EXAMPLE}
 
-A server is restarted only if WHATIF calls that safe. After an interruption, run the same command again to resume."""
+A server is restarted only if WHATIF calls that safe. After an interruption, run the same command again to resume.
+Give --bootstrap-server the listener that your clients use: the roll does not notice if a restart breaks another one."""
     parser.add_argument(
         "file",
         type=Path,
@@ -99,8 +100,8 @@ A server is restarted only if WHATIF calls that safe. After an interruption, run
         "--canary",
         type=seconds,
         metavar="S",
-        help="seconds to watch whether the first restarted leader keeps its followers; 0 turns that off (default: just "
-        "over 1.5 times its replica.lag.time.max.ms)",
+        help="seconds to watch the first restarted leader, and the first restarted controller; 0 turns that off "
+        "(default: just over 1.5 times the leader's replica.lag.time.max.ms, and 47 for the controller)",
     )
     add_cluster_arguments(parser)
     add_format_arguments(parser)

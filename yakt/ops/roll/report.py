@@ -47,9 +47,11 @@ class Report(Terminal):
             self._print("waiting", {"reason": reason}, f"  waiting: {reason}")
             self._reason = reason
 
-    def watching(self, ids: Sequence[int], seconds: float) -> None:
-        doing = f"watching for {seconds:g} s whether followers can fetch from {brokers(ids)}"
-        self._print("canary", {"ids": ids, "ms": round(seconds * 1000)}, f"  canary: {doing}")
+    def watching(self, leaders: Sequence[int], voters: Sequence[int], seconds: float) -> None:
+        questions = [f"followers can fetch from {brokers(leaders)}"] if leaders else []
+        questions += [f"controller {one} keeps running" for one in voters]
+        doing = f"watching for {seconds:g} s whether {' and '.join(questions)}"
+        self._print("canary", {"ids": sorted({*leaders, *voters}), "ms": round(seconds * 1000)}, f"  canary: {doing}")
         self._reason = doing
 
     def restarted(self, server: Server, elected: int, unelected: int) -> None:

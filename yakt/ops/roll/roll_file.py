@@ -9,8 +9,9 @@ of a server:
     {"id":11,"state":"restarted","is_reachable":true}
     {"id":11,"state":"done","is_reachable":true}
     {"id":11,"state":"done","is_reachable":true,"canary":"passed"}
+    {"id":2,"state":"done","kept_running":true}
 
-Release 0.5.0 neither writes nor reads the fields `canary` and `before`, and can resume a file that has them.
+A release ignores the fields that it does not know: `kept_running` in 0.6.0, and also `canary` and `before` in 0.5.0.
 
 Lines are only appended, and the file is never replaced, because running restart commands hold the lock on its inode.
 A last line without its line feed was not synced, so nothing has depended on it, and it is ignored.
@@ -65,6 +66,10 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     """`passed` if the broker was watched as a leader, and kept its followers. `void` if it proves nothing about the
     restart command, because the roll has since found damage, which the operator may have repaired by hand.
     """
+    kept_running: bool | None = None
+    """True if a voter has passed its watch. False if any server went down after it was back. Such a server never passes
+    as a canary, for the same reason as a `void` one.
+    """
 
 
 class RollFile:
@@ -93,13 +98,7 @@ class RollFile:
         """The ids of the servers that are in one of these states."""
         return {entry.id for entry in self.entries.values() if entry.state in states}
 
-    def canaries(self) -> set[int]:
-        """The servers that could be watched as canaries. There are none once a canary has passed."""
-        if any(entry.canary == "passed" for entry in self.entries.values()):
-            return set()
-        return {one for one in self.having("done") if self.entries[one].canary is None}
-
-    def change(self, ids: Iterable[int], **fields: str) -> None:
+    def change(self, ids: Iterable[int], **fields: str | bool) -> None:
         """Record new values for some fields of these servers, unless they have those values already."""
         old = [replace(self.entries[one], before=None) for one in sorted(ids)]
         if changed := [new for entry in old if (new := replace(entry, **fields)) != entry]:

@@ -6,7 +6,8 @@ different from one that was never interrupted.
 Before each round and at the end, the roll waits while there is `damage` from an earlier restart. A leader takes the
 better part of a minute to drop followers that cannot fetch, and several more brokers could be restarted meanwhile. So
 the first restarted broker that leads is a *canary*: the roll watches it for that long before it goes on. Later brokers
-get the same change, and are not watched.
+get the same change, and are not watched. Controllers have their own program and settings, so the first restarted voter
+is a canary too, which only has to keep running. One watch of a combined server serves both purposes.
 """
 
 import time
@@ -14,7 +15,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import closing
 from functools import partial
 from math import inf
-from typing import TypeVar
+from typing import Literal, NoReturn, TypeVar
 
 import attrs
 import trio
@@ -37,19 +38,21 @@ from yakt.ops.roll.restart_command import check_commands, words_for
 from yakt.ops.roll.restarts import Restarts
 from yakt.ops.roll.roll_file import Before, Entry, RollFile
 from yakt.ops.roll.rounds import Check, RollRefusedError, Rules, Server
-from yakt.ops.roll.stop_watcher import StopWatcher
+from yakt.ops.roll.stop_watcher import StopWatcher, watching
 
 POLL_MIN_S, POLL_MAX_S = 0.1, 2.0
 ROUNDING_MS = 20
 """Two reports of the same fetch can differ by this much, because a leader may derive the times from two clocks."""
 CHECK_AGE_MAX_S = 30.0
 """A check is repeated if this much time has passed since, for example because the roll was suspended with Ctrl-Z."""
+HARM_MAX_S = 60.0
+"""How long the harm of a restart may last. Clients may be failing meanwhile, so the roll does not await its timeout."""
 
 _T = TypeVar("_T")
 
 
 class StoppedError(YaktError):
-    """A command has failed, a wait has timed out, or records were lost."""
+    """A command has failed, a wait has timed out, or a restart has done harm."""
 
 
 class _NotYetError(Exception):
@@ -68,12 +71,14 @@ class Roll:
     _timeout_s: float
     _pause_s: float
     _canary_s: float | None = None
-    """How long to watch a canary. None derives that from the broker's configs."""
+    """How long to watch a canary. None leaves that to `Check`."""
     restarts: Restarts | None = attrs.field(init=False, default=None)
     """The last round whose commands were started."""
     _selected: set[int] = attrs.field(init=False, factory=set)
     _servers: dict[int, Server] = attrs.field(init=False, factory=dict)
     """The servers as they were at the start, or before their restart."""
+    _harm_since: dict[str, float] = attrs.field(init=False, factory=dict)
+    """When each kind of harm began. Damage ends with a check that finds none, and a failure with a whole watch."""
 
     async def run(self) -> None:
         """Restart all selected servers, and remove the file."""
@@ -82,12 +87,12 @@ class Roll:
         while True:
             if restarted := sorted(self._file.having("restarted") - self._rules.skip):
                 await self._finish(restarted)
-            if self._canary_s != 0 and self._canaries:
+            if self._canary_s != 0 and (self._broker_canaries or self._voter_canaries):
                 await self._wait(self._watch_canaries)
             if not self._pending:
                 break
             await self._wait(self._try_round)
-        await self._wait(self._see_undamaged)
+        await self._wait(lambda: self._see_running(self._done))
         self._file.remove()
 
     async def dry_run(self) -> None:
@@ -106,6 +111,10 @@ class Roll:
     @property
     def _pending(self) -> set[int]:
         return self._selected - self._file.having("restarted", "done")
+
+    @property
+    def _done(self) -> set[int]:
+        return self._file.having("done") - self._rules.skip
 
     async def _check(self) -> Check:
         return Check(await describe_cluster(self._prober), self._rules)
@@ -133,6 +142,13 @@ class Roll:
             # A check of a large cluster is expensive for the brokers too, so it is repeated less often.
             await trio.sleep_until(min(deadline, trio.current_time() + pause_s + time.process_time() - cpu_before_s))
             pause_s = min(1.3 * pause_s, POLL_MAX_S)
+
+    def _raise_harm(self, kind: Literal["damage", "failure"], reason: str) -> NoReturn:
+        """Make the present wait go on, or stop the roll if this harm has lasted too long."""
+        since = self._harm_since.setdefault(kind, trio.current_time())
+        if trio.current_time() - since >= HARM_MAX_S:
+            raise StoppedError(reason)
+        raise _NotYetError(reason)
 
     # --- the start
 
@@ -298,12 +314,21 @@ class Roll:
         _require_no(next((doubt.text for doubt in check.description.doubts if doubt.broker is None), None))
         if reason := self._why_damaged(check):
             self._file.change(self._file.having("restarted", "done"), canary="void")
-            raise _NotYetError(reason)
+            self._raise_harm("damage", reason)
+        self._harm_since.pop("damage", None)
         for one in sorted(self._file.having("started", "restarted") & self._rules.skip):
             await self._require_records(check, one)
 
-    async def _see_undamaged(self) -> Check:
+    async def _see_running(self, ids: Collection[int], stopped: Collection[int] = ()) -> Check:
+        """Require that there is no damage, and that servers which were back still run. `stopped` are known not to."""
         check = await self._check()
+        if failed := sorted({*stopped, *filter(check.is_down, ids)}):
+            self._file.change(failed, kept_running=False)
+            reason = (
+                f"{self._server(failed[0])} was back after its restart, but has not kept running. Read its log, undo "
+                "the change there, and start it by hand"
+            )
+            self._raise_harm("failure", reason if check.description.quorum else check.description.doubts[0].text)
         await self._require_undamaged(check)
         return check
 
@@ -325,40 +350,60 @@ class Roll:
     # --- the canary
 
     @property
-    def _canaries(self) -> set[int]:
-        candidates = self._file.canaries() - self._rules.skip
-        return {one for one in candidates if self._server(one).role != "controller"}
+    def _broker_canaries(self) -> set[int]:
+        """The brokers that could be watched as leaders. There are none once one has passed."""
+        entries = self._file.entries
+        if any(entry.canary == "passed" for entry in entries.values()):
+            return set()
+        return {one for one in self._done if entries[one].canary is None and self._server(one).role != "controller"}
+
+    @property
+    def _voter_canaries(self) -> set[int]:
+        """The same for voters. One that has failed is watched again, because it may be between two crashes."""
+        if any(entry.kept_running for entry in self._file.entries.values()):
+            return set()
+        return {one for one in self._done if self._server(one).role != "broker"}
 
     async def _watch_canaries(self) -> None:
-        """Watch the restarted brokers that lead. If none leads, the next round has to provide the canary.
+        """Watch the restarted voters, and the restarted brokers that lead. If none leads, a later round has to.
 
         The watch must be unbroken, so it starts again after any trouble: no ISR can shrink without an active
         controller, and a leader that is elected again gives its followers the whole time once more.
         """
         check = await self._see_canaries()
-        if sum([(await self._elect(check, one))[0] for one in self._canaries]):
+        if sum([(await self._elect(check, one))[0] for one in self._broker_canaries]):
             check = await self._see_canaries()
-        led = check.replication.followed(self._canaries)
-        if not led:
-            return
-        watch_s = self._canary_s or max(map(check.shrink_time_s, led))
-        self._report.watching(sorted(led), watch_s)
-        end = trio.current_time() + watch_s
-        is_last = False
-        while not is_last:
-            await trio.sleep_until(min(end, trio.current_time() + POLL_MAX_S))
-            is_last = trio.current_time() >= end
-            check = await self._see_canaries()
-            still_led = check.replication.followed(led)
-            for one, partitions in led.items():
-                partitions.intersection_update(still_led.get(one, ()))
-                if not partitions:
-                    raise _NotYetError(f"{self._server(one)} has stopped leading its followers while it was watched")
+        led = check.replication.followed(self._broker_canaries)
+        voters = self._voter_canaries
+        if led or voters:
+            check = await self._watch(led, voters, self._canary_s or check.watch_time_s(led, voters))
         for one, partitions in led.items():
             await self._require_commits(check, one, partitions)
+        self._harm_since.pop("failure", None)
+        failed = {one for one in self._done if self._file.entries[one].kept_running is False}
+        self._file.change(voters - failed, kept_running=True)
         # One slow follower stops nothing, but it leaves a doubt, so the next broker is watched too.
-        is_doubtful = any(map(check.replication.is_alone_somewhere, led))
+        is_doubtful = any(one in failed or check.replication.is_alone_somewhere(one) for one in led)
         self._file.change(led, canary="void" if is_doubtful else "passed")
+
+    async def _watch(self, led: dict[int, set[PartitionName]], voters: set[int], watch_s: float) -> Check:
+        """Check the cluster for this long. `led` keeps the partitions that each broker has led throughout."""
+        # A supervisor can restart a crashed voter before the quorum reports it as silent, so its port is watched too.
+        watchers = {one: StopWatcher(self._server(one).address) for one in voters}
+        async with watching(watchers.values()):
+            self._report.watching(sorted(led), sorted(voters), watch_s)
+            end = trio.current_time() + watch_s
+            while True:
+                await trio.sleep_until(min(end, trio.current_time() + POLL_MAX_S))
+                is_last = trio.current_time() >= end
+                check = await self._see_canaries([one for one in voters if watchers[one].stopped.is_set()])
+                still_led = check.replication.followed(led)
+                for one, partitions in led.items():
+                    partitions.intersection_update(still_led.get(one, ()))
+                    if not partitions:
+                        raise _NotYetError(f"{self._server(one)} has stopped leading while it was watched")
+                if is_last:
+                    return check
 
     async def _require_commits(self, check: Check, leader: int, partitions: set[PartitionName]) -> None:
         """A full ISR alone proves nothing, because a controller that demotes brokers can put off its shrinking.
@@ -367,11 +412,12 @@ class Roll:
         """
         names = check.replication.fully_replicated(partitions)
         if stuck := await find_uncommitted(self._prober.links, leader, names, check.shrink_time_s(leader)):
-            raise _NotYetError(f"followers do not fetch from {self._server(leader)}: {some_partitions(stuck)}")
+            self._raise_harm("failure", f"followers do not fetch from {self._server(leader)}: {some_partitions(stuck)}")
 
-    async def _see_canaries(self) -> Check:
-        check = await self._see_undamaged()
-        _require_no(check.why_not_back(self._canaries))
+    async def _see_canaries(self, stopped: Collection[int] = ()) -> Check:
+        canaries = self._broker_canaries | self._voter_canaries
+        check = await self._see_running(canaries, stopped)
+        _require_no(check.why_not_back(canaries))
         return check
 
 

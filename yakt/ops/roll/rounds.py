@@ -11,6 +11,7 @@ from msgspec.structs import asdict, replace
 
 from yakt.errors import YaktError
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
+from yakt.metadata.reasons import ReasonCode
 from yakt.net.address import Address
 from yakt.ops.brokers.description import REPLICA_LAG, DescribedCluster, Description
 from yakt.ops.roll.damage import Replication
@@ -23,6 +24,7 @@ Only: TypeAlias = Literal["all", "brokers", "controllers"] | frozenset[int]
 DEFAULT_LAG_MS = 30_000
 SHRINK_S = 2.0
 """The time that is allowed for a leader's request to shrink an ISR."""
+VOTER_WATCH_S = 1.5 * DEFAULT_LAG_MS / 1000 + SHRINK_S
 _EFFECTS = {"offline": "would be offline", "unclean": "could lose records", "below_min_isr": "would be under min ISR"}
 
 
@@ -153,6 +155,13 @@ class Check:
         doubts = (doubt.text for doubt in self.description.doubts if doubt.broker in (None, *ids))
         return next(doubts, None) or next(self._absences(ids), None) or self._lag(ids)
 
+    def is_down(self, server_id: int) -> bool:
+        """Whether a server is fenced or silent. Without an active controller, dedicated ones count as down."""
+        broker = self.description.brokers.get(server_id)
+        problem = self._voters.get(server_id)
+        is_silent = problem is not None and problem.code == ReasonCode.VOTER_SILENT
+        return is_silent or (broker.is_fenced if broker else self.description.quorum is None)
+
     def _absences(self, ids: Collection[int]) -> Iterator[str]:
         for one in sorted(ids):
             server, broker = self.servers.get(one), self.description.brokers.get(one)
@@ -175,6 +184,18 @@ class Check:
         reported = self.description.replication_configs.get(leader, {}).get(REPLICA_LAG, "")
         lag_s = (int(reported) if reported.isdecimal() else DEFAULT_LAG_MS) / 1000
         return 1.5 * lag_s + min(lag_s / 2, SHRINK_S)
+
+    def watch_time_s(self, leaders: Collection[int], voters: Collection[int]) -> float:
+        """How long to watch these canaries together.
+
+        A short replica.lag.time.max.ms makes no controller crash sooner, so a voter gets the time of Kafka's default.
+        The exception is a test cluster, whose brokers all drop their followers within a second.
+        """
+        times = [self.shrink_time_s(one) for one in leaders]
+        if voters:
+            slowest = max(map(self.shrink_time_s, self.description.replication_configs), default=VOTER_WATCH_S)
+            times.append(slowest if slowest < 1 else VOTER_WATCH_S)
+        return max(times)
 
     def to_lead(self, broker_id: int) -> list[tuple[str, int]]:
         """The partitions of which a broker is the preferred leader, and which it could take over now."""

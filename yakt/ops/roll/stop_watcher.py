@@ -13,7 +13,8 @@ Operators often cannot reach a dedicated controller. For such a server, the clus
 """
 
 import socket
-from contextlib import suppress
+from collections.abc import AsyncIterator, Iterable
+from contextlib import ExitStack, asynccontextmanager, suppress
 
 import trio
 
@@ -73,6 +74,22 @@ class StopWatcher:
                     self.stopped.set()
             await trio.sleep(retry_s)
             retry_s = min(2 * retry_s, RETRY_MAX_S)
+
+
+@asynccontextmanager
+async def watching(watchers: Iterable[StopWatcher]) -> AsyncIterator[None]:
+    """Connect and run the watchers during a block. An error of the block is raised as it is, and not in a group."""
+    try:
+        with ExitStack() as closing:
+            async with trio.open_nursery() as nursery:
+                for watcher in watchers:
+                    closing.callback(watcher.close)
+                    await watcher.connect()
+                    nursery.start_soon(watcher.watch)
+                yield
+                nursery.cancel_scope.cancel()
+    except ExceptionGroup as group:
+        raise group.exceptions[0] from None
 
 
 async def _connect(address: Address) -> trio.SocketStream:
