@@ -1,12 +1,15 @@
 """No move fills a disk, and the advice about disks works. Copies run at 1,000 bytes a second."""
 
+import argparse
 import json
+from contextlib import closing
 
 import pytest
 import trio
 
 from tests.ops.reassign.executor.model_cluster import (
     DOWN,
+    Lines,
     apply,
     apply_for,
     later,
@@ -17,6 +20,8 @@ from tests.ops.reassign.executor.model_cluster import (
 from yakt.errors import YaktError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.ops.brokers.admin import Failure
+from yakt.ops.reassign import apply_command, plan_file
+from yakt.ops.reassign.model import Plan
 
 K = 1000
 
@@ -177,6 +182,26 @@ async def test_each_advice_for_a_lack_of_space_works(kafka, path, nursery, advic
         await plan_for(kafka, path, drain={3})
     assert (await apply(kafka, path, max_disk_use=98 if "raise" in advice else None)).status == 0
     assert 3 not in kafka.replicas("t0")[0]
+
+
+def parsed(*words):
+    parser = argparse.ArgumentParser()
+    apply_command.add_verb(parser.add_subparsers())
+    return parser.parse_args(["apply", "plan.json", "--throttle", "none", *words])
+
+
+@pytest.mark.parametrize(
+    ("planned", "given", "limit"), [(98, 50, 50), (50, 98, 98), (98, 95, 95), (50, None, 50), (None, 50, 50)]
+)
+async def test_an_option_of_apply_overrides_the_value_in_the_plan(kafka, path, monkeypatch, planned, given, limit):
+    arguments = parsed(*([f"--max-disk-use={given}"] if given else []))
+    assert vars(arguments).keys() & Plan._fields == {"max_disk_use"}, "test the precedence of the new option too"
+    kafka.mount(2, 100 * K)
+    kafka.create("logs", [1], size=(limit + 1) * K)
+    kafka.plan(path, {("logs", 0): [2]}, max_disk_use=planned)
+    monkeypatch.setattr(apply_command, "run_in_foreground", lambda _, work: work)
+    with closing(plan_file.LockedPlan(path)) as file, pytest.raises(YaktError, match=f"--max-disk-use is {limit}"):
+        await apply_command.run(arguments)(kafka, file, Lines())
 
 
 async def test_the_limit_that_was_given_to_plan_is_the_default_of_apply(kafka, path):
