@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from tests.support.policies import EXAMPLE, policies_of
+from tests.support.policies import EXAMPLE, WITH_RETENTION, policies_of
 from yakt.config.file import parse_config
 from yakt.config.remarks import notation_warnings
 from yakt.config.settings import ControllerConfig
@@ -52,15 +52,33 @@ def test_policies_are_written_as_they_are_read(tmp_path):
     more = (
         'except = [".*"]\nconfigs = { "retention.bytes" = { min = -1 }, "min.cleanable.dirty.ratio" = { max = 0.5 } }'
     )
-    controller = ControllerConfig(topic_policies=policies_of(EXAMPLE + START + more))
+    controller = ControllerConfig(topic_policies=policies_of(WITH_RETENTION + START + more))
     config = attrs.evolve(dev_configs(tmp_path, nodes=1, base_port=7000)[0], controller=controller)
     assert parse_config(format_config(config), "node.toml").controller == controller
-    assert "start with a dot" in "".join(notation_warnings(config))
+
+
+@pytest.mark.parametrize("line", ['topics = ["{}"]', 'topics = ["z"]\nexcept = ["{}"]'])
+def test_only_patterns_that_look_like_regular_expressions_get_a_warning(tmp_path, line):
+    def warnings_of(pattern):
+        policies = policies_of(f"[[controller.topic_policies]]\nprotected = true\n{line.format(pattern)}")
+        return "".join(notation_warnings(attrs.evolve(config, controller=ControllerConfig(topic_policies=policies))))
+
+    [config] = dev_configs(tmp_path, nodes=1, base_port=7000)
+    for pattern in (".*", "prod-.*", "__.*", ".*-log", "prod..*", "v[0-9].*", "prod.*orders", "a-.*-b"):
+        assert f'you may mean "{pattern.replace(".*", "*")}"' in warnings_of(pattern)
+    for pattern in ("*", "prod-*", "payments.*", "a.*.b", "*.*", "app.*-changelog", "v[0-9]*", "a.?"):
+        assert warnings_of(pattern) == ""
+
+
+def test_a_file_with_both_notations_for_policies_is_told_which_to_rewrite():
+    with pytest.raises(ConfigError, match="rewrite the earlier topic_policies"):
+        policies_of('[controller]\ntopic_policies = [{ topics = ["a"], protected = true }]\n' + EXAMPLE)
 
 
 def test_nodes_differ_in_their_settings_only_if_their_policies_mean_something_else():
     def hash_of(text):
         return settings_hash(ControllerConfig(topic_policies=policies_of(text)))
 
-    assert hash_of(EXAMPLE) == hash_of(EXAMPLE.replace("30d", "720h").replace('"_schemas", "__*"', '"__*", "_schemas"'))
-    assert hash_of(EXAMPLE) != hash_of(EXAMPLE.replace("30d", "31d"))
+    reworded = WITH_RETENTION.replace("30d", "720h").replace('"payments.*", "_schemas"', '"_schemas", "payments.*"')
+    assert hash_of(WITH_RETENTION) == hash_of(reworded)
+    assert hash_of(WITH_RETENTION) != hash_of(WITH_RETENTION.replace("30d", "31d"))

@@ -5,10 +5,11 @@ import pytest
 
 from tests.controller.cluster import SETTINGS, Cluster
 from tests.node.cluster import parse
-from tests.support.policies import EXAMPLE, policies_of
+from tests.support.policies import WITH_RETENTION, policies_of
 from yakt.controller import policies
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
+from yakt.metadata.config_keys import TOPIC_KEYS
 from yakt.metadata.entities import Entity
 from yakt.metadata.request import Request
 from yakt.queries import explain
@@ -18,7 +19,7 @@ NAMING = '[[controller.topic_policies]]\ntopics = ["x*", "_?y"]\nexcept = ["x.*"
 
 
 def started(**settings):
-    own = {"default_replication": 3, "tiered_storage": True, "topic_policies": policies_of(EXAMPLE + NAMING)}
+    own = {"default_replication": 3, "tiered_storage": True, "topic_policies": policies_of(WITH_RETENTION + NAMING)}
     cluster = Cluster(attrs.evolve(SETTINGS, **own, **settings))
     for broker_id in (1, 2, 3, 4):
         cluster.broker(broker_id)
@@ -48,8 +49,21 @@ PLACED = "TOPIC CREATE payments.a assignment=[[1,2,3]]; "
 WEEK = f"CONFIG SET broker/ log.retention.ms={7 * DAY}; "
 SHORT_ON_4 = f"CONFIG SET broker/4 log.retention.ms={DAY}; "
 TO_4 = "PARTITION REASSIGN payments.a:0 replicas=[4,2,3]"
+COMPACT = "TOPIC CREATE payments.a assignment=[[1,2,3]] config.cleanup.policy=compact; "
+BOTH = "TOPIC CREATE payments.a config.cleanup.policy=compact,delete; "
+SET = "CONFIG SET topic/payments.a "
 CASES = {
     "protected": [
+        COMPACT + SET + "delete.retention.ms=0",
+        PAY + SET + f"delete.retention.ms={DAY - 1}",
+        BOTH + SET + "min.compaction.lag.ms=2; " + SET + "min.compaction.lag.ms=1",
+        COMPACT + SET + f"delete.retention.ms={2 * DAY}; CONFIG DELETE topic/payments.a delete.retention.ms",
+        COMPACT + "CONFIG SET broker/ log.cleanup.policy=delete; CONFIG SET broker/2 log.cleaner.delete.retention.ms=0",
+        COMPACT + "CONFIG SET broker/ log.cleaner.min.compaction.lag.ms=1; "
+        "CONFIG DELETE broker/ log.cleaner.min.compaction.lag.ms",
+        "CONFIG SET broker/4 log.cleaner.delete.retention.ms=0; " + COMPACT + TO_4,
+        BOTH + SET + "cleanup.policy=compact retention.ms=1; " + SET + "cleanup.policy=compact,delete",
+        COMPACT + SET + "cleanup.policy=delete",
         PAY + "TOPIC DELETE payments.a",
         PAY + "PARTITION DELETE payments.a:0",
         PAY + "PARTITION ADD payments.a count=2",
@@ -97,6 +111,10 @@ CASES = {
     ],
     "allow_creation": ["TOPIC CREATE x.a; TOPIC CREATE xa", "TOPIC CREATE __y; TOPIC CREATE _ay"],
     "ok": [
+        BOTH + SET + "cleanup.policy=compact",
+        BOTH + SET + "cleanup.policy=delete delete.retention.ms=0",
+        COMPACT + SET + f"delete.retention.ms={DAY} min.compaction.lag.ms=0; "
+        "CONFIG DELETE topic/payments.a delete.retention.ms min.compaction.lag.ms",
         PLACED + TO_4,
         WEEK + PLACED + f"CONFIG SET broker/4 log.retention.ms={8 * DAY}; " + TO_4,
         WEEK + SHORT_ON_4 + PLACED + f"CONFIG SET broker/4 log.retention.ms={7 * DAY}; " + TO_4,
@@ -134,6 +152,36 @@ def test_the_last_line_gets_this_verdict_also_in_a_dry_run(rule, lines):
     assert (cluster.image.end_offset > offset) == (rule == "ok")
 
 
+UNPROTECTED = {
+    "They apply only to new records.": "compression.type compression.gzip.level compression.lz4.level "
+    "compression.zstd.level max.message.bytes max.decompressed.message.bytes message.format.version "
+    "message.timestamp.type message.timestamp.after.max.ms message.timestamp.before.max.ms "
+    "message.timestamp.difference.max.ms errors.deadletterqueue.group.enable",
+    "They decide how soon brokers remove what the protected configs no longer keep.": "segment.bytes segment.ms "
+    "segment.jitter.ms segment.index.bytes internal.segment.bytes file.delete.delay.ms max.compaction.lag.ms "
+    "min.cleanable.dirty.ratio",
+    "They move records between tiers.": "local.retention.ms local.retention.bytes remote.copy.lag.ms "
+    "remote.copy.lag.bytes remote.log.copy.disable",
+    "It acts only when remote.storage.enable changes.": "remote.log.delete.on.disable",
+    "They matter only in a failure, and `configs` can restrict them.": "min.insync.replicas flush.ms flush.messages "
+    "unclean.leader.election.enable",
+    "They remove nothing.": "index.interval.bytes preallocate message.downconversion.enable "
+    "leader.replication.throttled.replicas follower.replication.throttled.replicas",
+}
+
+
+def test_every_topic_config_is_protected_or_has_a_reason_not_to_be():
+    assert sorted(TOPIC_KEYS) == sorted([*policies.PROTECTED_KEYS, *" ".join(UNPROTECTED.values()).split()])
+
+
+def test_an_old_style_request_cannot_drop_the_compaction_lag():
+    cluster = started()
+    verdict(cluster, f"{COMPACT[:-2]} config.min.compaction.lag.ms={30 * DAY}")
+    kept = c.ConfigChange(key="cleanup.policy", operation="set", value="compact")
+    refusal, _ = submit(cluster, Request(c.AlterConfigs(Entity("topic", "payments.a"), (kept,), replace=True)))
+    assert f"min.compaction.lag.ms cannot change from {30 * DAY}" in refusal.message
+
+
 def test_broker_properties_make_the_retention_in_the_files_known():
     cluster = started(broker_properties={"log.retention.hours": "48"})
     verdict(cluster, "TOPIC CREATE payments.a")
@@ -151,8 +199,8 @@ def test_a_default_is_compared_with_all_topics_in_pieces_and_only_its_part_of_a_
     assert pauses >= 5
     assert answer.items[1].kafka == 44
     assert answer.items[1].message == (
-        "Topic policy 2 (configs) refuses this for a topic that inherits this default: retention.ms must be at most "
-        "2592000000, not -1 (unlimited). Ask the platform team for an exception."
+        "Topic policy 2 (configs) refuses this for topic zebra, which inherits this default: retention.ms must be at "
+        "most 2592000000, not -1 (unlimited). Ask the platform team for an exception."
     )
     assert (len(cluster.image.topics), len(cluster.image.configs)) == (8, 0)
 

@@ -38,8 +38,11 @@ CONFIGS = {
     "retention.ms": ("log.retention.ms", ["100", "200", " 300", "-1"]),
     "retention.bytes": ("log.retention.bytes", ["100", "+200", "-5"]),
     "cleanup.policy": ("log.cleanup.policy", ["delete", "compact", "compact,delete"]),
+    "min.compaction.lag.ms": ("log.cleaner.min.compaction.lag.ms", ["0", "100"]),
+    "delete.retention.ms": ("log.cleaner.delete.retention.ms", ["0", "86400000", "99999999"]),
     "min.insync.replicas": ("min.insync.replicas", ["1", "2", "3"]),
 }
+COMPACTION_DEFAULTS = {"min.compaction.lag.ms": 0, "delete.retention.ms": 86_400_000}
 UNRELATED = [
     *(
         parse(line).command
@@ -128,7 +131,7 @@ def in_force(image, topic, broker, key):
     text = next((text for place in places if (text := image.config(*place)) is not None), None)
     if text is None:
         return None
-    return {*text.split(",")} if key == "cleanup.policy" else math.inf if int(text) < 0 else int(text)
+    return {*text.split(",")} - {""} if key == "cleanup.policy" else math.inf if int(text) < 0 else int(text)
 
 
 def facts(image):
@@ -156,8 +159,12 @@ def check(before, after):
         if name.startswith("p"):
             assert place in after
             _, new_factors, new = after[place]
-            assert (len(new_factors), new["cleanup.policy"]) == (len(factors), old["cleanup.policy"])
-            for key in ("retention.ms", "retention.bytes") if "delete" in (new["cleanup.policy"] or {"delete"}) else ():
+            assert len(new_factors) == len(factors)
+            assert new["cleanup.policy"] == old["cleanup.policy"] or new["cleanup.policy"] < old["cleanup.policy"]
+            cleanup = {"compact", "delete"} if new["cleanup.policy"] is None else new["cleanup.policy"]
+            for key, default in COMPACTION_DEFAULTS.items() if "compact" in cleanup else ():
+                assert (default if new[key] is None else new[key]) >= (default if old[key] is None else old[key])
+            for key in ("retention.ms", "retention.bytes") if "delete" in cleanup else ():
                 assert new[key] == old[key] or (new[key] or 0) >= (old[key] or math.inf)
 
 

@@ -59,7 +59,7 @@ def _explanations() -> dict[str, str]:
     found: dict[str, str] = {}
     table, above, last = "", list[str](), ""
     for line in text[text.index("\n[") :].splitlines():
-        setting = _SETTING.fullmatch(line)
+        setting = _SETTING.fullmatch(re.sub(r"^# \[\[\w+\.(\w+)]]$", r"# \1 = []", line))
         if setting is None:
             above += [line[2:]] if line.startswith("# ") else []
             continue

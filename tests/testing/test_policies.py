@@ -35,4 +35,4 @@ def test_yakt_dev_reads_only_the_policies_of_a_file(tmp_path, capsys):
     assert read_policies(file) == policies_of()
     file.write_text(EXAMPLE.replace("protected", "protect"))
     assert cli.main(["dev", "--base-port", "0", "--topic-policies", str(file)]) != 0
-    assert "node.toml:3: unknown key" in capsys.readouterr().err
+    assert "node.toml:6: unknown key" in capsys.readouterr().err

@@ -52,7 +52,7 @@ settings:
     # With true, a broker is fenced as soon as its process ends (docs/broker-failures.md). The nodes then connect to the
     # brokers' pods, which networkPolicy.extraEgress must allow if networkPolicy.allowExternalEgress is false.
     detect_broker_crashes: null
-    # A list of policies (docs/policies.md), such as [{topics: ["__*"], protected: true}].
+    # A list of policies (docs/policies.md), such as [{topics: ["__consumer_offsets"], protected: true}].
     topic_policies: null
 
 resources:

@@ -57,6 +57,9 @@ _LOOKALIKES = {
 """Characters from word processors and web pages that look like TOML syntax, and that Unicode does not map to it."""
 _KAFKAS_PROPERTY = re.compile(r"^[ \t]*(process\.roles|controller\.listener\.names|log\.dirs)[ \t=:]", re.MULTILINE)
 _SYNTAX_ADVICE = {
+    "Cannot mutate immutable namespace ('controller', 'topic_policies')": (
+        "rewrite the earlier topic_policies = […] as [[controller.topic_policies]] too"
+    ),
     "Invalid statement": "a line is [table], key = value, or a comment after #",
     "Expected '=' after a key in a key/value pair": "a setting is written key = value",
     "Invalid value": "write strings in quotes, and true and false in lower case",

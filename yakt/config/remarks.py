@@ -9,6 +9,8 @@ from yakt.metadata.demotion import Sign
 
 _VARIABLE = re.compile(r"\$\{[^}]*\}|\$\([^)]*\)|\$[A-Za-z_]\w*|\{\{[^}]*\}\}|%[A-Za-z](?![A-Za-z0-9])")
 """As shells, Kubernetes, templates and systemd write them."""
+_REGEX = re.compile(r"(?:^|[-_.\]])\.[*?]|\.\*[A-Za-z0-9?]")
+"""A dot that is probably meant as any character. "payments.*" is a usual pattern, and other syntax is refused."""
 
 
 def notation_warnings(config: Config) -> Iterator[str]:
@@ -27,8 +29,12 @@ def notation_warnings(config: Config) -> Iterator[str]:
     if Sign.UNREACHABLE in config.controller.demote_brokers_on and not config.controller.detect_broker_crashes:
         yield '"unreachable" has no effect without detect_broker_crashes = true @ $.controller.demote_brokers_on'
     for index, policy in enumerate(config.controller.topic_policies):
-        if ".*" in policy.topics + policy.excepted:
-            yield f'".*" matches only names that start with a dot: write "*" @ $.controller.topic_policies[{index}]'
+        for pattern in filter(_REGEX.search, policy.topics + policy.excepted):
+            meant = re.sub(r"\.[*?]+", "*", pattern)
+            yield (
+                f'"{pattern}" looks like a regular expression, but a dot matches only a dot: you may mean "{meant}" '
+                f"@ $.controller.topic_policies[{index}]"
+            )
     for table, principals in (("controller", config.controller.super_users), ("access", config.access.super_users)):
         for index, principal in enumerate(principals):
             if (remark := _of_principal(principal)) is not None:

@@ -11,7 +11,8 @@ brokers' files. It can differ between brokers, and a partition can move to any o
 cluster's default, and for each broker that has a default of its own. The files are known only as far as
 `broker_properties` repeats them. Otherwise their value is unknown, with these consequences:
 
-- A protected topic may change neither from an unknown value nor to one, except to unlimited retention.
+- A protected topic may change neither from an unknown value nor to one, except to unlimited retention. The delays of
+  compaction are judged by Kafka's default instead, so that a first value can be set.
 - For `configs`, an unknown value is no excuse for setting a wrong one. A change to an unknown value is judged by
   Kafka's default. A new topic may inherit an unknown value, because nothing could be created otherwise.
 """
@@ -47,7 +48,15 @@ PIECE_TOPICS = 2000
 CACHED_MAX = 1024
 _CLEANUP_POLICY = "cleanup.policy"
 _TIERED = "remote.storage.enable"
-_PROTECTED_KEYS = (_CLEANUP_POLICY, "retention.ms", "retention.bytes", _TIERED)
+_CLEANUP_OF = {
+    "retention.ms": "delete",
+    "retention.bytes": "delete",
+    "min.compaction.lag.ms": "compact",
+    "delete.retention.ms": "compact",
+}
+"""The configs that say how long records are kept, each with the cleanup policy under which it applies."""
+PROTECTED_KEYS = (_CLEANUP_POLICY, *_CLEANUP_OF, _TIERED)
+"""tests/controller/test_policies.py says of each other topic config why it needs no protection."""
 _KEY_OF_DEFAULT = {name: key for key, name in BROKER_SYNONYMS.items()}
 _ALL_BROKERS = (BROKER_CONFIG, "")
 
@@ -133,14 +142,18 @@ class PolicyJudge:
             *self._of_values(state, topic.name, configs),
         ]
 
-    def _refuse(self, topic: str | None, violations: Iterable[Violation]) -> None:
-        """Raise the error for the first violation. The error names no topic or pattern that the command does not."""
+    def _refuse(self, topic: str, violations: Iterable[Violation], *, is_heir: bool = False) -> None:
+        """Raise the error for the first violation. `yakt.image.access` hides an heir from users who may not see it."""
         for number, rule, what in violations:
-            subject = "a topic that inherits this default" if topic is None else f"topic {topic}"
+            subject = f"topic {topic}"
+            details = {"policy": number, "rule": rule}
+            if is_heir:
+                subject += ", which inherits this default"
+                details["topic"] = topic
             message = (
                 f"Topic policy {number} ({rule}) refuses this for {subject}: {what}. {self._policies[number].message}"
             )
-            raise RefusedError("POLICY_VIOLATION", message.rstrip(), kafka=44, details={"policy": number, "rule": rule})
+            raise RefusedError("POLICY_VIOLATION", message.rstrip(), kafka=44, details=details)
 
     # --- topics and partitions ----------------------------------------------------------------------------------------
 
@@ -210,7 +223,7 @@ class PolicyJudge:
         for the worse only if it is worse than that of every present replica.
         """
         cleanup_policy = self._in_force(state, {}, row.topic, broker, _CLEANUP_POLICY)
-        for key in _PROTECTED_KEYS:
+        for key in PROTECTED_KEYS:
             texts = [self._in_force(state, {}, row.topic, str(one), key) for one in (broker, *row.replicas)]
             new, *present = (None if text is None else meaning_of(key, text) for text in texts)
             if all(old != new and _can_delete_records(key, old, new, cleanup_policy) for old in present):
@@ -290,12 +303,12 @@ class PolicyJudge:
     def _harmful_defaults(self, state: State, changes: _Changes) -> list[tuple[int, str, str]]:
         """The policies, brokers and keys for which a changed default could harm a topic that inherits it."""
         found = []
-        # This nameless topic inherits everything, except that retention applies to it.
-        with_retention = {**changes, ((TOPIC_CONFIG, ""), _CLEANUP_POLICY): "delete"}
+        # This nameless topic inherits everything, except that both retention and compaction apply to it.
+        with_cleanup = {**changes, ((TOPIC_CONFIG, ""), _CLEANUP_POLICY): "compact,delete"}
         for (resource_type, name), default in changes:
             if resource_type != BROKER_CONFIG or (key := _KEY_OF_DEFAULT.get(default)) is None:
                 continue
-            assumed = changes if key == _CLEANUP_POLICY else with_retention
+            assumed = changes if key == _CLEANUP_POLICY else with_cleanup
             for broker in [name] if name else self._brokers_that_differ(state, key):
                 numbers = (one for one in self._policies if any(self._of_change(state, assumed, one, "", broker, key)))
                 found += [(number, broker, key) for number in numbers]
@@ -309,21 +322,24 @@ class PolicyJudge:
                 yield []
                 for topic in filter(self._applies[number], names[start : start + PIECE_TOPICS]):
                     if state.config(TOPIC_CONFIG, topic, key) is None and state.topics.get(topic) is not None:
-                        self._refuse(None, self._of_change(state, changes, number, topic, broker, key))
+                        self._refuse(topic, self._of_change(state, changes, number, topic, broker, key), is_heir=True)
 
 
 def _restricts(policy: TopicPolicy, key: str) -> bool:
-    return (policy.protected and key in _PROTECTED_KEYS) or any(rule.key == key for rule in policy.configs)
+    return (policy.protected and key in PROTECTED_KEYS) or any(rule.key == key for rule in policy.configs)
 
 
 def _can_delete_records(key: str, old: Meaning | None, new: Meaning | None, cleanup_policy: str | None) -> bool:
     """Whether a protected topic must not have this change. None is a value that is not known."""
     if key == _TIERED:
         return old == "true"  # Disabling tiered storage deletes the remote segments.
-    if not key.startswith("retention."):
-        return key == _CLEANUP_POLICY
-    if new == math.inf or (cleanup_policy is not None and set(split_list(cleanup_policy)) <= {"compact"}):
+    if key == _CLEANUP_POLICY:
+        return old is None or new is None or not {*split_list(str(new))} <= {*split_list(str(old))}
+    cleanup = _CLEANUP_OF.get(key)
+    if cleanup is None or new == math.inf or (cleanup_policy is not None and cleanup not in split_list(cleanup_policy)):
         return False
+    if cleanup == "compact":
+        old, new = (int(TOPIC_KEYS[key].default) if one is None else one for one in (old, new))
     return not (isinstance(old, int | float) and isinstance(new, int | float) and new >= old)
 
 

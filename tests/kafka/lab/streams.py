@@ -1,4 +1,4 @@
-"""A program with Kafka Streams. It needs one more jar than brokers and tools, which Maven downloads."""
+"""Programs with Kafka Streams. They need one more jar than brokers and tools, which Maven downloads."""
 
 import shutil
 import subprocess
@@ -46,3 +46,24 @@ def counting_words(release: Release, bootstrap: str, directory: Path, *settings:
             yield
         finally:
             process.kill()
+
+
+class JavaClients:
+    """Runs JoinAndCommit.java. Its commands are methods, with the names that librdkafka's producer has."""
+
+    def __init__(self, release: Release) -> None:
+        command = release.command(str(_SOURCE.with_name("JoinAndCommit.java")))
+        command[command.index("-cp") + 1] += f":{find_streams(release)}"
+        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def __getattr__(self, name: str):
+        def run(*words: object) -> None:
+            print(name, *words, file=self._process.stdin, flush=True)
+            if self._process.stdout.readline().strip() != name:
+                raise ChildProcessError(f"{name} has failed; see standard error")
+
+        return run
+
+    def close(self) -> None:
+        with self._process:
+            self._process.kill()

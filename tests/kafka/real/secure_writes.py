@@ -21,6 +21,18 @@ def add_users(cluster):
     cluster.ask("ACL ADD group/nobody principal=User:alice operation=READ")
 
 
+def login_of(user, certs):
+    """The settings for librdkafka."""
+    return {
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": str(certs / "ca.pem"),
+        "sasl.mechanism": MECHANISM,
+        "sasl.username": user,
+        "sasl.password": PASSWORDS[user],
+        "reconnect.backoff.max.ms": "500",
+    }
+
+
 @contextmanager
 def checked_writes(cluster, certs, more=()):
     """Write to `orders` with acks=all, and read everything back at the end.
@@ -28,15 +40,7 @@ def checked_writes(cluster, certs, more=()):
     Yields a function that waits until each partition has acknowledged new records.
     """
     results, stop = load.ProducerResults(), threading.Event()
-    settings = {
-        "security.protocol": "SASL_SSL",
-        "ssl.ca.location": str(certs / "ca.pem"),
-        "sasl.mechanism": MECHANISM,
-        "sasl.username": "alice",
-        "sasl.password": PASSWORDS["alice"],
-        "reconnect.backoff.max.ms": "500",
-        **dict(more),
-    }
+    settings = login_of("alice", certs) | dict(more)
 
     def wait_acknowledgements():
         before = len(results.acknowledged)
