@@ -114,6 +114,28 @@ def test_a_wrong_certificate_stops_the_roll_at_the_first_broker_and_the_advice_r
 
 
 @BEFORE_RELEASE
+def test_a_wrong_certificate_for_clients_holds_up_a_roll_through_their_listener(tls_cluster, rolls, tmp_path):
+    for one in BROKERS:  # The two listeners swap their roles.
+        tls_cluster.broker(one).more["inter.broker.listener.name"] = "PLAINTEXT"
+        restart_with(tls_cluster, RIGHT)(one)
+    file = tmp_path / "client.properties"
+    file.write_text(f"security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={tmp_path}/ca.pem\n")
+    address = tls_cluster.broker(12).more["listeners"].rpartition("/")[2]
+    rolls.options = ("--bootstrap-server", address, "--command-config", str(file), "--only", "11,12")
+    tls_cluster.wait("PARTITION LIST under-replicated=true", lambda rows: not rows)
+    rolls.start()
+    restart_next(rolls, restart_with(tls_cluster, WRONG))
+    rolls.until("waiting", "certificate")
+    assert (rolls.run(pytest.fail, "--timeout", "0.1"), rolls.states()) == (5, {11: "restarted", 12: "pending"})
+
+
+@BEFORE_RELEASE
+def test_a_canary_without_followers_stops_the_roll_without_a_timeout(tls_cluster, rolls):
+    assert rolls.run(restart_with(tls_cluster, WRONG), "--only", "brokers") == 5
+    assert rolls.values("stopped", "reason")[0].startswith("broker 11 has lost all its followers")
+
+
+@BEFORE_RELEASE
 @pytest.mark.parametrize("broker_id", [11, 12])
 def test_a_single_replica_that_returns_empty_stops_the_roll_although_producers_refill_it(tls_cluster, rolls, broker_id):
     def empty(broker):

@@ -231,8 +231,25 @@ async def test_six_brokers_in_three_racks_take_three_rounds_before_kafkas_dedica
             async with following(tmp_path, ",".join(voters), "--min-isr", "2") as follower:
                 with trio.fail_after(HANGS_S):
                     await check_an_unsafe_outage(follower, {broker.id: broker for broker in brokers}, bootstrap)
+            await check_a_dying_controller(tmp_path, controllers, brokers, nursery, bootstrap)
         finally:
             processes.kill_all([*controllers, *brokers])
+
+
+async def check_a_dying_controller(tmp_path, controllers, brokers, nursery, bootstrap):
+    """With its default options, a roll stops at the first controller, which dies after it was back."""
+    down = ",".join(str(broker.id) for broker in brokers if broker.state == "down")
+    (directory := tmp_path / "dying").mkdir()
+    with Rolls(directory, (1, 2, 3), "--bootstrap-server", bootstrap, "--only", "controllers", "--skip", down) as rolls:
+        rolls.start()
+        first = controllers[(await trio.to_thread.run_sync(rolls.until, "command"))["id"] - 1]
+        await first.kill()
+        first.start(nursery)
+        rolls.answer(first.id)
+        assert await trio.to_thread.run_sync(rolls.until, "canary") == {"_": "canary", "ids": [first.id], "ms": 47000}
+        await first.kill()
+        assert await trio.to_thread.run_sync(rolls.finish, pytest.fail) == 5
+        assert "has not kept running" in rolls.values("stopped", "reason")[0]
 
 
 async def check_an_unsafe_outage(follower, brokers, bootstrap):
