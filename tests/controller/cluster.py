@@ -191,6 +191,7 @@ def rows_of(state: State, *, offsets: bool = True) -> dict[str, dict[Any, Any]]:
 TABLES = (
     "brokers",
     "closed",
+    "evidence",
     "controllers",
     "topics",
     "topic_names",

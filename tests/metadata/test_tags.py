@@ -15,7 +15,7 @@ from yakt.ids import NodeId, Uuid
 from yakt.metadata import tags
 from yakt.metadata.codec import decode, encode
 from yakt.metadata.records import BrokerEndpoint, NoOpRecord, Record, RegisterBrokerRecord, TopicRecord
-from yakt.metadata.rows import ClosedBroker, RememberedRequest
+from yakt.metadata.rows import BrokerEvidence, ClosedBroker, RememberedRequest
 from yakt.metadata.tags import (
     BackupTag,
     ImageHashTag,
@@ -67,6 +67,7 @@ EXAMPLES: list[Record] = [
     with_registration(BROKER, RegistrationTag(3, 4000, "Telnet")),
     image_hash_record(ImageHashTag(2, 300, 0xFEDCBA9876543210)),
     state_record(ROWS),
+    state_record(StateTag(evidence=(BrokerEvidence(11, ("SSL",), (12,)),))),
 ]
 
 
@@ -100,7 +101,7 @@ def test_the_header_of_a_backup_is_that_of_the_spec() -> None:
 
 
 def test_what_the_examples_say() -> None:
-    topic, request, broker, hashed, state = map(decode, QUOTED)
+    topic, request, broker, hashed, state, _ = map(decode, QUOTED)
     assert origin_tag_of(topic) == OriginTag(4)
     assert origin_tag_of(request) == REQUEST
     assert isinstance(broker, RegisterBrokerRecord)

@@ -2,7 +2,7 @@
 
 from yakt.image.state import State
 from yakt.metadata.demotion import DEMOTED, Demotion, parse_demotion
-from yakt.metadata.rows import BROKER_CONFIG, BrokerSigns
+from yakt.metadata.rows import BROKER_CONFIG, BrokerEvidence, BrokerSigns
 
 
 def demotion_of(state: State, broker_id: int) -> Demotion | None:
@@ -24,6 +24,16 @@ def signs_of(state: State, broker_id: int) -> BrokerSigns | None:
     if signs is None or broker is None or not broker.active or broker.epoch != signs.epoch:
         return None
     return signs
+
+
+def stored_evidence(state: State, broker_id: int) -> BrokerEvidence:
+    """The evidence that the log has about a broker, which may be empty."""
+    return state.evidence.get(broker_id) or BrokerEvidence(broker_id)
+
+
+def stalled_brokers(state: State) -> set[int]:
+    """The active brokers that do not learn of changes to the metadata."""
+    return {signs.id for signs in degraded_brokers(state) if signs.is_stalled}
 
 
 def degraded_brokers(state: State) -> list[BrokerSigns]:

@@ -120,6 +120,7 @@ class MetadataImage(State):
         self.zk_migration = table("migration")  # not hashed: the snapshots of Kafka 4 and of earlier releases lack it
         self.handovers = table("handovers")
         self.signs = table("signs")
+        self.evidence = table("evidence")
         self.closed = self.closed_table = ClosedBrokerTable(journal)
         self.requests = self.request_table = RequestTable(journal)
         self.tables += [self.partition_table, self.acl_table, self.scram_table, self.closed_table, self.request_table]

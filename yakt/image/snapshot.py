@@ -80,6 +80,8 @@ def _state_tags(state: MetadataImage | PinnedImage) -> Iterator[StateTag]:
         yield StateTag(handovers=(handovers,))
     for signs in state.signs.rows():
         yield StateTag(signs=(signs,))
+    for evidence in state.evidence.rows():
+        yield StateTag(evidence=(evidence,))
     registered = (ProducerState(row.id, row.broker, row.broker_epoch) for row in state.producers.rows())
     for some_producers in _grouped(registered, lambda _: 32):
         yield StateTag(producers=some_producers)

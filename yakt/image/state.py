@@ -15,6 +15,7 @@ from yakt.metadata.features import METADATA_LEVEL, METADATA_VERSION
 from yakt.metadata.records import Record, ZkMigrationStateRecord
 from yakt.metadata.rows import (
     AclRow,
+    BrokerEvidence,
     BrokerRow,
     BrokerSigns,
     ClosedBroker,
@@ -72,6 +73,8 @@ class State(ABC):
     """One row with key 0, or none if brokers have reached every leader."""
     signs: Rows[int, BrokerSigns]
     """By broker. `yakt.image.demotion.signs_of` leaves out the rows that are out of date."""
+    evidence: Rows[int, BrokerEvidence]
+    """By broker. A row outlasts restarts, and ends when the broker is unregistered."""
     end_offset: int
     kraft_version: int
     """The level of kraft.version. It is written in control records (KIP-853), so it has no row in `features`."""

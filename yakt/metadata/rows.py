@@ -119,6 +119,16 @@ class BrokerSigns(msgspec.Struct, frozen=True, gc=False):
         return [sign for sign, found in zip(Sign, evidence, strict=True) if found]
 
 
+class BrokerEvidence(msgspec.Struct, frozen=True, gc=False):
+    """What a controller could not observe again once a broker has a fault; see `yakt.controller.signs`."""
+
+    id: int
+    reached: tuple[str, ...] = ()
+    """The names of the broker's listeners that have ever accepted a probe."""
+    reporters: tuple[int, ...] = ()
+    """Up to two leaders that have dropped the broker from an ISR since it last joined one."""
+
+
 class ClosedBroker(msgspec.Struct, gc=False):
     """What is remembered of an unregistered broker.
 

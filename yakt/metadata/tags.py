@@ -14,7 +14,7 @@ from yakt.batch import SnapshotHeader, Tags
 from yakt.errors import CodecError
 from yakt.metadata.answers import Pairs, Value
 from yakt.metadata.records import NoOpRecord, Record, RegisterBrokerRecord
-from yakt.metadata.rows import BrokerSigns, ClosedBroker, Handovers, RememberedRequest
+from yakt.metadata.rows import BrokerEvidence, BrokerSigns, ClosedBroker, Handovers, RememberedRequest
 from yakt.wire.codec import codec_of
 from yakt.wire.plain import plain
 from yakt.wire.schema import (
@@ -111,6 +111,7 @@ class StateTag(msgspec.Struct, frozen=True, gc=False):
     clock_ms: int = 0
     handovers: tuple[Handovers, ...] = ()
     signs: tuple[BrokerSigns, ...] = ()
+    evidence: tuple[BrokerEvidence, ...] = ()
 
 
 class BackupTag(msgspec.Struct, frozen=True, gc=False):
@@ -180,6 +181,7 @@ _HANDOVERS = struct_of(Handovers, silent=ARRAY(INT32), unreachable=ARRAY(INT32),
 _SIGNS = struct_of(
     BrokerSigns, id=INT32, epoch=INT64, is_stalled=BOOL, unreachable_ports=ARRAY(INT32), dropped_by=ARRAY(INT32)
 )
+_EVIDENCE = struct_of(BrokerEvidence, id=INT32, reached=ARRAY(STRING), reporters=ARRAY(INT32))
 _STATE = struct_of(
     StateTag,
     producers=field(ARRAY(_PRODUCER), tag=0),
@@ -188,6 +190,7 @@ _STATE = struct_of(
     clock_ms=field(INT64, tag=3),
     handovers=field(ARRAY(_HANDOVERS), tag=4),
     signs=field(ARRAY(_SIGNS), tag=5),
+    evidence=field(ARRAY(_EVIDENCE), tag=6),
 )
 
 _BACKUP = struct_of(BackupTag, end_offset=INT64, cluster=STRING, voters=ARRAY(INT32), missing=field(STRING, tag=0))

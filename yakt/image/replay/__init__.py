@@ -17,7 +17,7 @@ from yakt.metadata.tags import StateTag, state_tag_of
 
 
 def no_op(state: State, record: r.NoOpRecord, offset: int) -> None:
-    """Handovers, signs, and producers that are registered by hand are in a tagged field: Kafka has no such records."""
+    """The rows that Kafka has no record for are in a tagged field."""
     tag = state_tag_of(record) if record.tags else None
     if tag is not None:
         own_rows(state, tag, offset)
@@ -31,6 +31,8 @@ def own_rows(state: State, tag: StateTag, offset: int) -> None:
     for signs in tag.signs:
         if signs.names or state.signs.get(signs.id) is not None:
             state.signs.put(signs.id, signs if signs.names else None, offset)
+    for evidence in tag.evidence:
+        state.evidence.put(evidence.id, evidence, offset)
 
 
 def zk_migration(state: State, record: r.ZkMigrationStateRecord, offset: int) -> None:

@@ -73,6 +73,8 @@ def unregister(state: State, record: r.UnregisterBrokerRecord, offset: int) -> N
     state.brokers.put(record.broker_id, None, offset)
     _move_directories(state, row.id, row.directories, (), offset)
     state.closed.put(row.id, _closed_broker(row, offset), offset)
+    if state.evidence.get(row.id) is not None:
+        state.evidence.put(row.id, None, offset)
 
 
 def _closed_broker(row: BrokerRow, offset: int) -> ClosedBroker:
