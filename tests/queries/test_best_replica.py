@@ -77,8 +77,7 @@ def test_a_node_first_advises_to_ask_the_replicas_after_a_new_directory_id(has_e
     text = brokers.explain()
     assert text.index("new directory id") < text.index("yakt explain t:0 --bootstrap-server") < text.index("Type: ")
     assert not any(
-        words in text
-        for words in ("replaced", "about to elect", "without data loss", "eligible to lead", "leads again")
+        words in text for words in ("replaced", "about to elect", "may lead (ELR)", "eligible to lead", "leads again")
     )
 
 

@@ -132,16 +132,13 @@ def test_eligible_leader_replicas(cluster: Cluster) -> None:
     lines = of_partition(cluster)
     assert "Broker 3: alive, out of sync, but has all committed records, so it is eligible to lead." in lines
     assert (
-        "If broker 1 stops, broker 2 becomes the leader. It can lead without data loss: since it left the ISR, "
-        "nothing was acknowledged to producers with acks=all." in lines
+        "If broker 1 stops, broker 2 becomes the leader. It is eligible (ELR), but the records with acks=1 that were "
+        "written since it left the ISR are lost." in lines
     )
     for broker_id in (1, 3, 2):
         cluster.do(c.FenceBroker(broker_id))
     lines = of_partition(cluster)
-    assert (
-        "Brokers 1, 2 and 3 can lead without data loss (ELR): they were the last in sync. None of them is available."
-        in lines
-    )
+    assert "Brokers 1, 2 and 3 may lead (ELR): they were the last in sync. None of them is available." in lines
     assert (
         "Broker 3: fenced, out of sync, but has all committed records, so it is eligible to lead unless it has crashed."
         in lines
@@ -149,7 +146,7 @@ def test_eligible_leader_replicas(cluster: Cluster) -> None:
     for broker_id in (1, 3):
         cluster.broker(broker_id, alive=False)
     lines = of_partition(cluster)
-    assert "Broker 2 can lead without data loss (ELR): it was the last in sync. It is not available." in lines
+    assert "Broker 2 may lead (ELR): it was the last in sync. It is not available." in lines
     assert "Type: BROKER HEARTBEAT 2" in lines
     cluster.broker(2, alive=False)
     lines = of_partition(cluster)

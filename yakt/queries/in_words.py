@@ -160,7 +160,7 @@ def _partition(change: Change) -> str:
         said.append(f"replicas of {name} are now in other log directories")
     if not said and row.elr != old.elr:
         who = f"only {brokers(row.elr)}" if row.elr else "no replica"
-        said.append(f"{who} outside the in-sync replicas of {name} can lead it without data loss")
+        said.append(f"{who} outside the in-sync replicas of {name} may lead it (ELR)")
     if not said and row.leader_epoch != old.leader_epoch:
         said.append(f"{name} is now at leader epoch {row.leader_epoch}")
     return "; ".join(said) or f"{name} was changed"

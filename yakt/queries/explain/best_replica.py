@@ -32,7 +32,8 @@ def compare_replicas(state: MetadataImage, row: PartitionRow, answers: ReplicaLo
     if unknown:
         yield Finding(
             f"{brokers(unknown).capitalize()} may have records that no other replica has. If you can, bring "
-            f"{'it' if len(unknown) == 1 else 'them'} back with the same disks, and ask again before any election."
+            f"{'it' if len(unknown) == 1 else 'them'} back with the same disks, and ask again before any election. "
+            "But do not start the last leader yet if its machine has crashed or lost power."
         )
     if not logs:
         return

@@ -54,6 +54,7 @@ def explain_offline(state: MetadataImage, context: ExplainContext, row: Partitio
     yield from _who_may_lead(row, barred)
     awaited = [one for one in row.isr or row.elr if one not in barred]
     awaited = awaited or [one for one in row.last_known_elr if one not in barred]
+    yield from _after_power_loss(state, row, barred)
     yield from _waiting(state, context, row, awaited)
     alive = unclean_candidates(state, row)
     if context.takes_writes:  # Elsewhere, the controller may be Kafka's, which takes the replicas in their order.
@@ -110,7 +111,7 @@ def _who_may_lead(row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
         )
     elif elr:
         was = "it was the last in sync. It is not" if len(elr) == 1 else "they were the last in sync. None of them is"
-        yield Finding(f"{brokers(elr).capitalize()} can lead without data loss (ELR): {was} available.")
+        yield Finding(f"{brokers(elr).capitalize()} may lead (ELR): {was} available.")
         if last_leader is not None:
             yield Finding(
                 "A broker that returns after a crash may lack records, and is no longer eligible. If none is left, "
@@ -123,6 +124,23 @@ def _who_may_lead(row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
                 f"Broker {last_leader} led last. It leads again when it is back, and the other replicas drop the "
                 "records that it has lost."
             )
+
+
+def _after_power_loss(state: MetadataImage, row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
+    """The order of steps if the last leader has lost records. With or without ELR, it is the controller's last resort.
+
+    The controller cannot know of that loss, so these steps must come before any advice to start the broker.
+    """
+    last = next(iter(row.isr or row.last_known_elr), None)
+    others = [one for one in row.replicas if one != last]
+    if last is None or last in barred or not others or was_registered_by_hand(state, last):
+        return
+    yield Finding(
+        f"If the machine of broker {last} has crashed or lost power, that broker may lack acknowledged records, and "
+        f"the other replicas delete them when it leads. To keep them, (1) stop broker {last}, or leave it stopped; "
+        f"(2) bring back {brokers(others)}; (3) if {row.name} stays offline, elect the best replica, which yakt "
+        f"explain names with --bootstrap-server; (4) only then start broker {last}."
+    )
 
 
 def _waiting(

@@ -181,8 +181,8 @@ def _succession(state: MetadataImage, context: ExplainContext, row: PartitionRow
         )
     if after.leader not in row.isr:
         return Finding(
-            f"{start} broker {after.leader} becomes the leader. It can lead without data loss: since it "
-            "left the ISR, nothing was acknowledged to producers with acks=all."
+            f"{start} broker {after.leader} becomes the leader. It is eligible (ELR), but the records with "
+            "acks=1 that were written since it left the ISR are lost."
         )
     is_refusing = effect == "below_min_isr" and context.sees_configs(row.topic)
     end = ", but has too few replicas in sync (under min ISR) for writes with acks=all." if is_refusing else "."
