@@ -26,11 +26,14 @@ class Fleet(World):
     """The brokers 0, 1, … and the topic t, whose partition n prefers broker n. `faults` has the fault of each broker.
 
     Besides FAULTS, a broker can be "paused", or have "no fetches" of the metadata log while it works otherwise.
+    The `hidden` brokers work, but no probe has ever reached them.
     """
 
-    def __init__(self, count=3, seed=0, *, on=tuple(Sign), has_elr=False, least=2):
+    def __init__(self, count=3, seed=0, *, on=tuple(Sign), has_elr=False, least=2, hidden=(), **settings):
         super().__init__(
-            count, seed, settings=attrs.evolve(SETTINGS, demote_brokers_on=frozenset(on), demotion_ms=60_000)
+            count,
+            seed,
+            settings=attrs.evolve(SETTINGS, demote_brokers_on=frozenset(on), demotion_ms=60_000, **settings),
         )
         if has_elr:
             self.cluster.write(r.FeatureLevelRecord(METADATA_VERSION, 25), r.FeatureLevelRecord(ELR_VERSION, 1))
@@ -39,6 +42,8 @@ class Fleet(World):
         self.do(f"CONFIG SET topic/t min.insync.replicas={least}")
         self.faults, self.behind_since, self.ever_demoted, self.ever_shown, self.errors = {}, {}, set(), set(), set()
         self.steps = [self.random.randrange(20) for _ in self.brokers]
+        for broker_id in hidden:
+            self.answer(self.brokers[broker_id], UNKNOWN)
         self.run(3)
 
     def do(self, line, **options):
@@ -75,6 +80,21 @@ class Fleet(World):
         """Give a broker a fault, or with None repair it."""
         self.faults[broker_id] = fault
         self.answer(self.brokers[broker_id], UNKNOWN if fault == "listener" else ACCEPTED)
+
+    def restart(self, broker_id):
+        """Restart a broker at another address. It keeps its fault."""
+        broker = self.brokers[broker_id]
+        self.do(f"BROKER FENCE {broker_id}")
+        broker.host += "x"
+        broker.ports = tuple(port + 100 for port in broker.ports)
+        self.start(broker)
+        self.fail(broker_id, self.faults.get(broker_id))
+
+    def pause(self, seconds, *broker_ids):
+        faults = self.faults
+        self.faults = faults | dict.fromkeys(broker_ids, "paused")
+        self.run(seconds)
+        self.faults = faults
 
     def change_isr(self, number, *isr):
         """The leader's request, and Kafka's error code."""

@@ -57,7 +57,8 @@ class World:
         return {row.id for row in self.cluster.image.brokers.rows() if row.fenced}
 
     def start(self, broker):
-        cluster, points = self.cluster, tuple(BrokerEndpoint(f"L{port}", "elsewhere", port, 0) for port in broker.ports)
+        cluster = self.cluster
+        points = tuple(BrokerEndpoint(f"L{n}", "elsewhere", port, 0) for n, port in enumerate(broker.ports))
         command = RegisterKafkaBroker(
             broker.id,
             cluster.settings.cluster_id,

@@ -3,8 +3,9 @@
 import pytest
 
 from tests.controller.degraded import FAULTS, Fleet
-from yakt.controller.auto_demotion import DELAYS_MAX, QUIET_S, SHRINK_DELAY_S, SHRINK_MEMORY_S
+from yakt.controller.auto_demotion import DELAYS_MAX, QUIET_S, REPEAT_S, SHRINK_DELAY_S, SHRINK_MEMORY_S
 from yakt.metadata.records import NoOpRecord
+from yakt.queries.in_words import in_words
 
 INELIGIBLE_REPLICA = 107
 
@@ -70,20 +71,100 @@ def test_a_report_against_another_broker_counts_unless_the_dropped_one_made_it(n
     assert (fleet.ever_shown, fleet.demoted) == ({0}, demoted)
 
 
-@pytest.mark.parametrize("is_unregistered", [False, True])
-def test_a_second_broker_waits_for_the_first_promotion_also_after_a_failover(is_unregistered):
-    fleet = Fleet(5)
+@pytest.mark.parametrize("first", ["recovered", "switched off", "unregistered"])
+@pytest.mark.parametrize("fault", ["disk", "listener", "data disk"])
+def test_a_second_fault_ends_the_first_demotion_but_dropped_waits_for_its_time(first, fault):
+    fleet = Fleet(6)
     fleet.do("CONFIG SET broker/0 yakt.demoted=auto")
-    if is_unregistered:
+    if first != "recovered":
         fleet.fail(0, "paused")
+    if first == "unregistered":
         fleet.do("BROKER UNREGISTER 0")
     fleet.fail_over()
+    fleet.run(10)
+    fleet.fail(3, fault)
+    fleet.run(20)
+    if fault == "data disk":
+        fleet.run(28)
+        assert fleet.demoted == {0}
+        assert first == "unregistered" or "because broker 0 already is" in fleet.explain("broker/3")
+        fleet.run(4)
+    assert fleet.demoted == {3}
+
+
+EVENTS = {
+    "restart": lambda fleet: fleet.restart(0),
+    "restart and failover": lambda fleet: (fleet.restart(0), fleet.run(1), fleet.fail_over()),
+    "pause": lambda fleet: fleet.pause(13, 0),
+    "absence beyond demotion_ms": lambda fleet: (fleet.pause(75, 0), fleet.restart(0)),
+}
+
+
+@pytest.mark.parametrize("event", EVENTS)
+@pytest.mark.parametrize("fault", ["disk", "listener", "cut off"])
+def test_a_broker_stays_demoted_until_it_works(fault, event):
+    fleet = Fleet()
+    fleet.fail(0, fault)
+    fleet.run(20)
+    EVENTS[event](fleet)
+    fleet.run(35)
+    assert fleet.signs[0][0] == FAULTS[fault]
+    assert "broker 0 was promoted" not in map(in_words, fleet.cluster.told)
+    fleet.fail(0, None)
+    fleet.run(68)
+    assert (fleet.demoted, fleet.ever_demoted) == (set(), {0})
+
+
+@pytest.mark.parametrize("after_s", [0, 3, 8, 12, 15])
+@pytest.mark.parametrize("fault", FAULTS)
+def test_writes_resume_whenever_the_controller_fails_during_a_fault(fault, after_s):
+    fleet = Fleet()
+    fleet.fail(0, fault)
+    fleet.run(after_s)
+    fleet.fail_over()
+    fleet.run(20)
+    assert (fleet.ever_demoted, fleet.takes_writes) == ({0}, True)
+
+
+def test_a_new_controller_keeps_the_followers_of_a_leader_that_it_has_not_reached_yet():
+    fleet = Fleet(on=("unreachable",))
+    fleet.fail_over()
+    assert fleet.change_isr(0, 0) == INELIGIBLE_REPLICA
     fleet.run(3)
-    fleet.fail(1, "disk")
-    fleet.run(55)
-    assert fleet.demoted == {0}
-    fleet.run(4)
-    assert fleet.demoted == {1}
+    assert fleet.change_isr(0, 0) == 0
+
+
+def test_brokers_that_were_never_reached_show_no_sign_and_block_no_demotion():
+    fleet = Fleet(5, hidden=(3, 4))
+    fleet.run(15)
+    fleet.fail_over()
+    fleet.fail(0, "listener")
+    fleet.run(15)
+    assert fleet.ever_shown == fleet.demoted == {0}
+
+
+@pytest.mark.parametrize("has_failover", [False, True])
+@pytest.mark.parametrize("on", [("unreachable",), ("stalled",)])
+def test_an_eligible_replica_takes_back_what_a_broker_with_an_enabled_sign_has_inherited(on, has_failover):
+    fleet = Fleet(on=on, has_elr=True)
+    fleet.fail(0, "listener")
+    fleet.run(15)
+    fleet.do("BROKER DEMOTE 0")
+    fleet.pause(13, 1, 2)
+    assert fleet.leaders == [0, 0, 0]
+    if has_failover:
+        fleet.fail_over()
+    fleet.run(8)
+    assert fleet.takes_writes == ("unreachable" in on)
+
+
+def test_a_stalled_broker_also_leaves_the_isrs_of_new_topics():
+    fleet = Fleet()
+    fleet.fail(0, "disk")
+    fleet.run(20)
+    topic_id = fleet.cluster.topic("new", (0, 1, 2))
+    fleet.run(REPEAT_S)
+    assert fleet.cluster.image.partitions.get((topic_id, 0)).isr == (1, 2)
 
 
 def test_a_new_controller_waits_before_it_acts_on_an_inherited_sign():
@@ -128,7 +209,7 @@ def test_a_stalled_broker_leaves_an_isr_only_when_that_is_large_enough(least):
     fleet.run(11, replicates=False)
     assert (fleet.rows[0].leader, fleet.rows[0].isr) == (1, (0, 1))
     fleet.change_isr(0, 0, 1, 2)
-    fleet.run(1, replicates=False)
+    fleet.run(REPEAT_S, replicates=False)
     assert fleet.rows[0].isr == ((0, 1, 2) if least == 3 else (1, 2))
 
 

@@ -3,8 +3,10 @@
 import pytest
 
 from tests.controller.degraded import Fleet
+from yakt.controller import demotion
+from yakt.controller.auto_demotion import REPEAT_S
+from yakt.controller.catch_up import CATCH_UP_S
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
-from yakt.controller.partitions import NEW_LEADER_ELECTED
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
@@ -46,6 +48,8 @@ def test_a_demotion_reaches_partitions_beyond_the_first_piece(fleet, way):
     fleet.cluster.topic("many", *[(0, 1)] * (PIECE_PARTITIONS + 1))
     if way == "interrupted":
         fleet.cluster.write(ConfigRecord(BROKER_CONFIG, "0", "yakt.demoted", "true"))
+        fleet.fail_over()
+        fleet.run(CATCH_UP_S + REPEAT_S)
     elif way == "AlterConfigs":
         change = c.ConfigChange(key="yakt.demoted", operation="set", value="true")
         fleet.cluster.do(c.Batch((c.AlterConfigs(Entity("broker", "0"), (change,), is_forwarded=True),)))
@@ -63,7 +67,8 @@ def test_a_demoted_broker_leads_only_while_nobody_else_can(fleet):
     fleet.do("BROKER FENCE 1")
     assert fleet.leaders == [0, 0, 0]
     fleet.beat(fleet.brokers[2])
-    assert fleet.change_isr(0, 0, 2) == NEW_LEADER_ELECTED
+    assert fleet.change_isr(0, 0, 2) == 0
+    fleet.run(CATCH_UP_S + REPEAT_S, replicates=False)
     assert fleet.leaders == [2, 0, 0]
 
 
@@ -115,8 +120,110 @@ def test_a_failover_does_not_hand_a_lone_demoted_leaders_partition_to_a_replica_
     fleet = Fleet(on=(), has_elr=True)
     fleet.change_isr(0, 0)
     fleet.cluster.write(ConfigRecord(BROKER_CONFIG, "0", "yakt.demoted", "true"))
-    fleet.cluster.wait(1)
+    fleet.fail_over()
+    fleet.run(CATCH_UP_S + REPEAT_S, replicates=False)
     assert fleet.leaders[0] == 0
+
+
+def rejoining(is_demoted=True, **options):
+    """Broker 0 has led t:1 alone, and broker 1, which is preferred there, has just joined that ISR."""
+    fleet = Fleet(**{"on": (), "preferred_election_interval_s": 7} | options)
+    if is_demoted:
+        fleet.do("BROKER DEMOTE 0")
+    fleet.do("BROKER FENCE 2")
+    fleet.do("BROKER FENCE 1")
+    fleet.run(6, replicates=False)
+    assert fleet.change_isr(1, 0, 1) == 0
+    return fleet
+
+
+SECOND_EVENTS = {
+    "none": (30, lambda fleet: None),
+    "a reassignment": (30, lambda fleet: fleet.do("PARTITION REASSIGN t:1 replicas=[1,0]")),
+    "a failover": (50, lambda fleet: fleet.fail_over()),
+    "a pause of the controller": (28, lambda fleet: setattr(fleet.cluster, "now", fleet.now + 40)),
+    "the follower is dropped, and rejoins": (50, lambda fleet: (fleet.change_isr(1, 0), fleet.change_isr(1, 0, 1))),
+    "a delayed shrink": (50, lambda fleet: fleet.change_isr(1, 0)),
+}
+"""What happens 20 s into a catch-up, and the seconds for which the leader must stay after that."""
+
+
+@pytest.mark.parametrize("event", SECOND_EVENTS)
+@pytest.mark.parametrize("is_demoted", [True, False])
+def test_the_controller_elects_a_follower_only_when_it_has_had_time_to_catch_up(is_demoted, event):
+    fleet = rejoining(is_demoted, on=("dropped",) if event == "a delayed shrink" else ())
+    left_s, cause = SECOND_EVENTS[event]
+    fleet.run(20, replicates=False)
+    cause(fleet)
+    fleet.run(left_s - 1, replicates=False)
+    assert fleet.leaders[1] == 0
+    fleet.run(9, replicates=False)
+    assert fleet.leaders[1] == 1
+
+
+@pytest.mark.parametrize("is_demoted", [True, False])
+def test_at_min_isr_only_a_demoted_leader_waits_for_a_catch_up(is_demoted):
+    fleet = rejoining(is_demoted, least=1)
+    fleet.run(8, replicates=False)
+    assert fleet.leaders[1] == (0 if is_demoted else 1)
+
+
+@pytest.mark.parametrize("line", WAYS)
+def test_the_operator_is_told_to_wait_for_a_catch_up_but_need_not(line):
+    fleet = rejoining()
+    assert "50 s to catch up" in fleet.explain("broker/0")
+    assert "BROKER DEMOTE" not in fleet.explain("broker/0")
+    fleet.do(line)
+    fleet.wait(0.1)
+    assert fleet.leaders[1] == 1
+
+
+def test_a_leader_that_stops_serving_does_not_wait_for_a_catch_up():
+    fleet = rejoining(on=("stalled",))
+    fleet.fail(0, "disk")
+    fleet.run(10, replicates=False)
+    assert fleet.leaders[1] == 1
+
+
+def test_demoting_a_broker_that_leads_nothing_warns_of_what_it_may_inherit(fleet):
+    fleet.do("PARTITION LEADER t:0 to=1")
+    assert "acks=1" in fleet.do("BROKER DEMOTE 0")["warning"]
+
+
+@pytest.mark.parametrize("keeps_one", [False, True])
+def test_the_job_reads_no_partition_once_nothing_is_left_to_move(fleet, monkeypatch, keeps_one):
+    fleet.cluster.topic("other", (0,) if keeps_one else (0, 1))
+    fleet.do("BROKER DEMOTE 0")
+    fleet.run(REPEAT_S)
+    monkeypatch.delattr(demotion, "job_changes")
+    if not keeps_one:
+        fleet.cluster.topic("new", (0, 1))
+    fleet.run(3 * REPEAT_S)
+
+
+def test_a_recovered_broker_hands_nothing_to_a_degraded_one(fleet):
+    topic_id = fleet.cluster.topic("pair", (0, 1))
+    fleet.fail(1, "listener")
+    fleet.run(15)
+    fleet.do("CONFIG SET broker/0 yakt.demoted=auto")
+    fleet.run(REPEAT_S)
+    assert fleet.cluster.image.partitions.get((topic_id, 0)).leader == 0
+
+
+def test_raising_min_isr_warns_while_a_leader_is_stalled():
+    def warns(entity, least):
+        answer = fleet.do(f"CONFIG SET {entity} min.insync.replicas={least}", check=True)
+        return "broker 0 is stalled" in answer.get("warning", "")
+
+    fleet = Fleet(on=(), has_elr=True)
+    fleet.cluster.topic("other", (1, 0, 2))
+    assert not warns("topic/t", 3)
+    fleet.fail(0, "no fetches")
+    fleet.run(10)
+    assert [warns("topic/t", 3), warns("broker/", 3), warns("topic/t", 2), warns("topic/other", 3)] == [1, 1, 0, 0]
+    assert "acks=all can be lost" in fleet.explain("t:0")
+    fleet.do("BROKER DEMOTE 0")
+    assert [warns("topic/t", 3), warns("broker/", 3)] == [0, 0]
 
 
 def test_a_demotion_hands_nothing_to_a_degraded_broker(fleet):

@@ -3,9 +3,11 @@
 import pytest
 
 from tests.controller.degraded import FAULTS, Fleet
-from tests.controller.probed_brokers import REFUSED, UNKNOWN
+from tests.controller.probed_brokers import REFUSED, UNKNOWN, World
 from yakt.controller.signs import REPORTS_S
-from yakt.metadata.commands import HeartbeatBroker
+from yakt.metadata.commands import FenceBroker, HeartbeatBroker
+from yakt.metadata.records import NoOpRecord
+from yakt.metadata.tags import state_tag_of
 
 
 @pytest.fixture
@@ -37,15 +39,36 @@ def test_a_port_that_was_unreachable_for_long_is_soon_seen_to_work(fleet):
     assert not fleet.signs
 
 
-def test_a_restart_ends_the_signs_and_a_broker_that_never_fetched_is_not_stalled(fleet):
-    fleet.fail(0, "no fetches")
+@pytest.mark.parametrize("has_failover", [False, True])
+def test_a_broker_that_is_slow_to_listen_shows_no_sign_but_one_that_never_listens_does(fleet, has_failover):
+    fleet.restart(0)
+    fleet.answer(fleet.brokers[0], REFUSED)
+    if has_failover:
+        fleet.fail_over()
+    fleet.run(30)
+    assert not fleet.ever_shown
+    fleet.run(5)
+    assert fleet.signs == {0: ["unreachable"]}
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_broker_that_a_restart_has_repaired_shows_no_sign_while_it_catches_up(fleet, fault):
+    fleet.fail(0, fault)
+    fleet.run(20)
+    fleet.fail(0, None)
+    fleet.restart(0)
+    fleet.ever_shown.clear()
+    fleet.run(25, replicates=False)
     fleet.run(10)
-    fleet.do("BROKER FENCE 0")
-    assert not fleet.signs
-    fleet.start(fleet.brokers[0])
-    assert not fleet.signs
-    fleet.run(12)
-    assert not fleet.signs
+    assert not fleet.ever_shown
+
+
+def test_a_broker_that_was_registered_by_hand_need_not_fetch(fleet):
+    fleet.cluster.broker(9)
+    for _ in range(6):
+        fleet.do("BROKER HEARTBEAT 9")
+        fleet.run(2)
+    assert not fleet.ever_shown
 
 
 def test_a_controller_without_crash_detection_does_not_keep_a_sign_that_it_cannot_check(fleet):
@@ -88,11 +111,52 @@ def test_a_removed_listener_is_no_sign(fleet, outcome, count, shown):
     assert fleet.ever_shown == shown
 
 
-def test_a_port_that_never_accepted_is_no_sign(fleet):
+def test_unregistering_a_broker_forgets_that_it_was_reached(fleet):
+    fleet.do("BROKER UNREGISTER 0")
+    fleet.start(fleet.brokers[0])
     fleet.fail(0, "listener")
-    fleet.fail_over()
     fleet.run(20)
     assert not fleet.ever_shown
+
+
+def test_the_listeners_of_many_brokers_take_one_record_and_none_after_a_restart():
+    world = World(100)
+    world.run(1)
+    world.fail_over()
+    for broker in world.brokers[:5]:
+        world.cluster.do(FenceBroker(broker.id))
+        broker.host += "x"
+        world.start(broker)
+    world.run(1)
+    tags = [state_tag_of(record) for _, record in world.cluster.committed if type(record) is NoOpRecord]
+    assert [len(tag.evidence) for tag in tags if tag] == [100]
+    assert world.cluster.reload().evidence.get(0).reached == ("L0", "L1")
+
+
+def test_a_report_outlasts_a_failover_that_follows_at_once(fleet):
+    for number, isr in ((1, (1, 2)), (2, (2, 1))):
+        fleet.change_isr(number, *isr)
+        fleet.cluster.wait(0)
+        fleet.fail_over()
+        fleet.run(6, replicates=False)
+    assert fleet.signs == {0: ["dropped"]}
+
+
+@pytest.mark.parametrize("others", [(), (2,)])
+@pytest.mark.parametrize("fault", ["no fetches", "listener"])
+def test_a_shutdown_waits_for_every_broker_that_is_not_stalled(fleet, fault, others):
+    for broker_id in {2} - {*others}:
+        fleet.fail(broker_id, "paused")
+        fleet.do(f"BROKER FENCE {broker_id}")
+    fleet.fail(0, fault)
+    fleet.do("BROKER HEARTBEAT 1 shutdown=true")
+    fleet.beat = lambda broker: broker.id == 2 and World.beat(fleet, broker)
+    answers = []
+    for _ in range(8):
+        fleet.do("BROKER HEARTBEAT 0 at=1")
+        answers.append(fleet.do("BROKER HEARTBEAT 1 shutdown=true")["shutdown"])
+        fleet.run(2, replicates=False)
+    assert (answers[0], answers[-1]) == (False, fault == "no fetches")
 
 
 def test_failed_probes_count_only_in_a_row(fleet):

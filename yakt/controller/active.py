@@ -131,7 +131,7 @@ class ActiveController:
         self._background = BackgroundWork(image, self._context, self._writer.write_own)
         self._observed_until = Instant(-math.inf)
         open_sessions(image, self._context)
-        self._demoter.detector.inherit_signs()
+        self._demoter.detector.inherit(now)
         self._write_first_records()
 
     def _write_first_records(self) -> None:

@@ -1,22 +1,22 @@
-"""Publishes the signs of degraded brokers, and decides when to demote and promote a broker automatically.
+"""Publishes the signs of degraded brokers, demotes and promotes them, and repeats the job of every demoted broker.
 
-Theory of operation. Twice a second, `run` asks `signs` what the brokers show, and writes any change to the log. Unless
-`demote_brokers_on` names a sign, no broker is demoted because of it. A demotion is `yakt.demoted=auto`, followed by a
-job that changes the broker's partitions (`demotion.job_changes`).
+Theory of operation. Twice a second, `run` asks `signs` what the brokers show, and writes any change to the log. A sign
+is *enabled* if `demote_brokers_on` names it, and only such a sign leads to `yakt.demoted=auto`. Every REPEAT_S, `run`
+also starts the job that `demotion` describes, for each demoted broker that may have something to give up.
 
 The remedy helps only if one broker is at fault, and moving leaderships between sick brokers makes things worse. So a
 broker is demoted only if all of this holds:
 
 - No other broker has shown a sign, or the beginning of one, for QUIET_S. Brokers that fail together cross the threshold
   at slightly different times, and they also recover one by one. Neither the first nor the last of them is alone.
-- No other broker is demoted automatically. That is in the log, so it holds across a failover.
+- No other broker is demoted automatically. If that one has recovered or is down, *stalled* and *unreachable* end its
+  demotion. *Dropped* waits for `demotion_ms`, because the first demotion may have moved an overload to this broker.
 - A sign that the previous controller has written has lasted for QUIET_S under this one.
 - The operator has not set `yakt.demoted=false`. That is the remedy for a firewall that blocks only the probes, so such
   a broker does not prevent the demotion of another one merely by being unreachable.
 
-A stalled or dropped broker is of no use as a follower either, and its leaders would wait for it until
-replica.lag.time.max.ms has passed. So it also leaves the ISRs, even if it was demoted by hand. An unreachable broker
-still fetches, and stays in them. The demotion ends `demotion_ms` after the last sign; a new controller counts anew.
+The demotion ends `demotion_ms` after the last sign; a new controller counts anew. But a broker that is down or starting
+shows no sign whatever its state, so the broker must also be seen to work, unless it was unregistered.
 
 A leader that is cut off from the other brokers sees its followers fall behind, and asks to remain alone in the ISR.
 Without eligible leader replicas, nobody could then take over. So with `dropped`, that request is refused for
@@ -27,27 +27,29 @@ request itself is never taken as a sign: if both followers hang, it comes from t
 
 A leader that appended a record just before it became unreachable or stalled makes the same request, and with a short
 replica.lag.time.max.ms, it does so before its sign is complete. So without `dropped`, the request is still delayed if
-the leader shows the beginning of an enabled sign.
+an enabled sign is not ruled out for the leader.
 """
 
 import math
 from collections.abc import Callable
 
+from yakt.controller.catch_up import CatchUps
 from yakt.controller.crashes import CrashDetector
 from yakt.controller.delta import MetadataDelta
 from yakt.controller.partition_jobs import JobKind, PartitionJobs
 from yakt.controller.sessions import BrokerSessions
-from yakt.controller.signs import SignDetector
+from yakt.controller.signs import SignDetector, Status
 from yakt.ids import Instant
-from yakt.image.demotion import degraded_brokers, demotion_of, is_demoted
+from yakt.image.demotion import degraded_brokers, demotion_of, is_demoted, signs_of
 from yakt.image.min_isr import Minimums
 from yakt.metadata.demotion import DEMOTED, Demotion, Sign
-from yakt.metadata.records import ConfigRecord, Record
-from yakt.metadata.rows import BROKER_CONFIG, BrokerSigns, PartitionKey, PartitionRow
+from yakt.metadata.records import ConfigRecord, PartitionChangeRecord, Record
+from yakt.metadata.rows import BROKER_CONFIG, BrokerSigns, PartitionRow
 from yakt.metadata.settings import ControllerSettings
 from yakt.metadata.tags import StateTag, state_record
 
 TICK_S = 0.5
+REPEAT_S = 5.0
 QUIET_S = 15.0
 SHRINK_DELAY_S = 20.0
 """Leaders check their ISRs every half of replica.lag.time.max.ms, so by default, all of them report within 15 s."""
@@ -74,31 +76,27 @@ class AutoDemoter:
         self._settings = settings
         self._sessions = sessions
         self._jobs = jobs
-        self.detector = SignDetector(state, state.image.partition_table.counts, sessions)
+        self.detector = SignDetector(state, sessions, settings.cluster_id)
+        self.catch_ups = CatchUps(state, settings.min_insync_replicas, sessions, now)
         self.crashes: CrashDetector | None = None
         self._next_run_at = Instant(now + TICK_S)
         self._acts_from = now + QUIET_S if degraded_brokers(state) else now
-        self._last_sign_at: dict[int, float] = {}
+        self._repeats_at: float = now
+        self.last_pass: dict[int, object] = {}
+        """By demoted broker, the inputs of its job's last pass. A pass that postpones something removes the entry."""
+        broker_ids = (*state.broker_ids(), *state.closed.all_keys())
+        self._last_sign_at = {one: float(now) for one in broker_ids if demotion_of(state, one) is Demotion.AUTOMATIC}
         """For each automatically demoted broker, when it last showed a sign."""
-        self._leaving: int | None = None
-        """The broker that is kept out of the ISRs, as long as its sign lasts."""
-        self._grown: set[PartitionKey] = set()
-        """Partitions whose ISR was too small for that broker to leave, and has grown since."""
+        self._suspected_at: dict[int, float] = {}
+        """For the active brokers that have shown a sign or its beginning within QUIET_S, when they last did."""
         self._shrinks: dict[int, tuple[float, int]] = {}
         """By leader, when its present delay started, and how many it has had since a request was last granted."""
-        for broker_id in (*state.broker_ids(), *state.closed.all_keys()):
-            if demotion_of(state, broker_id) is Demotion.AUTOMATIC:
-                self._last_sign_at[broker_id] = now
-            if is_demoted(state, broker_id):
-                jobs.add(JobKind.FINISH_DEMOTION, broker_id)
-        self._has_signs = bool(state.signs.sorted_keys())
 
     @property
     def deadline(self) -> Instant:
         """When to call `run`; infinity while there is nothing to watch."""
-        if self.detector.evidence or self._last_sign_at or self._has_signs or self.crashes is not None:
-            return self._next_run_at
-        return Instant(math.inf)
+        is_watching = self._sessions or self.detector.evidence or self._last_sign_at
+        return self._next_run_at if is_watching else Instant(math.inf)
 
     # --- events -------------------------------------------------------------------------------------------------------
 
@@ -111,21 +109,28 @@ class AutoDemoter:
         if demotion_of(self._state, broker_id) is Demotion.AUTOMATIC:
             self._last_sign_at[broker_id] = self._sessions.clock(now)
 
-    def note_isr_change(self, before: PartitionRow, isr: tuple[int, ...], now: Instant) -> None:
-        """The leader of a partition has changed its ISR."""
-        self.detector.note_isr_change(before, isr, now)
-        if self._leaving in before.isr and len(isr) > len(before.isr):
-            self._grown.add(before.key)
+    def note_isr_changes(self, changes: list[tuple[PartitionRow, PartitionChangeRecord]], now: Instant) -> None:
+        """A leader has made these changes, each to the partition that is given with it."""
+        clock = self._sessions.clock(now)
+        minimums = Minimums(self._state, self._settings.min_insync_replicas)
+        for before, change in changes:
+            isr = change.isr or before.isr
+            if self.detector.note_isr_change(before, isr, clock):
+                self._next_run_at = now  # The leader reports only once, so a failover must find the report in the log.
+            has_grown = not set(isr).issubset(before.isr)
+            # A broker's own file can set a higher min ISR, so under a demoted leader every new member counts.
+            if has_grown and (len(before.isr) < minimums.of(before) or is_demoted(self._state, before.leader)):
+                self.catch_ups.start(before, now)
 
     def delays_shrink(self, row: PartitionRow, now: Instant, is_dry_run: bool) -> bool:
         """Whether to refuse the request of a partition's leader to remain alone in the ISR."""
-        expected = {Sign.DROPPED, *self.detector.beginning_signs(row.leader, now, self.crashes)}
+        clock = self._sessions.clock(now)
+        expected = {Sign.DROPPED, *self.detector.possible_signs(row.leader, clock)}
         if self._settings.demote_brokers_on.isdisjoint(expected):
             return False
         active = [broker for broker in map(self._state.brokers.get, row.replicas) if broker and broker.active]
         if not 2 <= Minimums(self._state, self._settings.min_insync_replicas).of(row) < len(active):
             return False
-        clock = self._sessions.clock(now)
         first_at, delays = self._shrinks.get(row.leader, (-math.inf, 0))
         if clock - first_at > SHRINK_MEMORY_S:
             first_at = clock if delays < DELAYS_MAX else clock - SHRINK_DELAY_S
@@ -133,6 +138,8 @@ class AutoDemoter:
         is_delayed = first_at > clock - SHRINK_DELAY_S
         if not is_dry_run:
             self._shrinks[row.leader] = (first_at, delays if is_delayed else 0)
+            if is_delayed and self.catch_ups.is_running(row, now):
+                self.catch_ups.start(row, now)  # The follower has not caught up, and yet stays in the ISR.
         return is_delayed
 
     # --- the decision -------------------------------------------------------------------------------------------------
@@ -141,68 +148,99 @@ class AutoDemoter:
         """Judge the brokers. `write` is called with the records of each operation and their reason."""
         self._next_run_at = Instant(now + TICK_S)
         clock = self._sessions.clock(now)
-        found = self.detector.find_signs(now, self.crashes)
-        self._publish(found, write)
-        self._promote_recovered(found, clock, write)
-        leaving = None
-        excused = {signs.id for signs in found if self._is_known_false_alarm(signs)}
-        degraded = [signs for signs in found if signs.id not in excused]
-        if len(degraded) == 1 and (causes := self._causes_to_act(degraded[0], excused, clock)):
-            self._demote(degraded[0].id, causes, clock, write)
-            leaving = None if causes == [Sign.UNREACHABLE] else degraded[0].id
-        self._leaving = leaving
-        self._grown.clear()
+        self._publish(self.detector.find_signs(clock, self.crashes), now, write)
+        self._note_suspects(clock)
+        self._promote_recovered(clock, write)
+        for signs in degraded_brokers(self._state):
+            if not is_demoted(self._state, signs.id) and (causes := self._causes_to_act(signs.id, clock)):
+                self._demote(signs.id, causes, now, write)
+        self.catch_ups.expire(clock)
+        if now >= self._repeats_at:
+            self._repeats_at = now + REPEAT_S
+            self._repeat_jobs(now)
+        if rows := self.detector.unstored():
+            write([state_record(StateTag(evidence=tuple(rows)))], "the evidence about brokers has changed")
 
-    def _publish(self, found: list[BrokerSigns], write: Write) -> None:
-        """Write the signs that have changed or ended."""
+    def enabled_signs(self, broker_id: int) -> frozenset[Sign]:
+        """The enabled signs that the broker shows."""
+        signs = signs_of(self._state, broker_id)
+        return frozenset(signs.names if signs else ()) & self._settings.demote_brokers_on
+
+    def must_leave_isrs(self, broker_id: int, now: Instant) -> bool:
+        """Whether a demoted broker is to be removed from the ISRs. An unreachable one still replicates."""
+        return bool(self._causes_to_act(broker_id, self._sessions.clock(now)) - {Sign.UNREACHABLE})
+
+    def _publish(self, found: list[BrokerSigns], now: Instant, write: Write) -> None:
+        """Write the signs that have changed or ended. For a demoted broker, a new fault counts as a new demotion."""
         degraded = {signs.id for signs in found}
         changed = [signs for signs in found if self._state.signs.get(signs.id) != signs]
         ended = [BrokerSigns(old.id, old.epoch) for old in self._state.signs.rows() if old.id not in degraded]
+        were_serving = [signs.id for signs in changed if not self.enabled_signs(signs.id)]
         if changed or ended:
             write([state_record(StateTag(signs=(*changed, *ended)))], "the signs of degraded brokers have changed")
-        self._has_signs = bool(found)
+        for broker_id in were_serving:
+            if self.enabled_signs(broker_id) and is_demoted(self._state, broker_id):
+                self.note_demotion(broker_id, now)
 
-    def _promote_recovered(self, found: list[BrokerSigns], clock: float, write: Write) -> None:
-        for broker_id, last_sign_at in list(self._last_sign_at.items()):
+    def _note_suspects(self, clock: float) -> None:
+        active = self.detector.evidence
+        self._suspected_at = {
+            one: at for one, at in self._suspected_at.items() if one in active and clock - at < QUIET_S
+        }
+        for broker_id, known in active.items():
+            signs = known.signs_with(Status.SUSPECT, Status.SHOWN)
+            if known.replicating.status is Status.SUSPECT:
+                signs.remove(Sign.DROPPED)  # Reports are common, so they prevent only a demotion for that same sign.
+            if signs and (signs != {Sign.UNREACHABLE} or demotion_of(self._state, broker_id) is not Demotion.FORBIDDEN):
+                self._suspected_at[broker_id] = clock
+
+    def _promote_recovered(self, clock: float, write: Write) -> None:
+        for broker_id in list(self._last_sign_at):
+            is_in_doubt = self._state.brokers.get(broker_id) and self.detector.possible_signs(broker_id, clock)
             if demotion_of(self._state, broker_id) is not Demotion.AUTOMATIC:
                 del self._last_sign_at[broker_id]
-            elif any(signs.id == broker_id for signs in found):
+            elif signs_of(self._state, broker_id) is not None:
                 self._last_sign_at[broker_id] = clock
-            elif clock - last_sign_at >= self._settings.demotion_ms / 1000:
-                reason = f"broker {broker_id} has shown no sign for {self._settings.demotion_ms // 1000} s"
-                write([ConfigRecord(BROKER_CONFIG, str(broker_id), DEMOTED, None)], reason)
-                del self._last_sign_at[broker_id]
+            elif self._is_time_over(broker_id, clock) and not is_in_doubt:
+                self._promote(broker_id, f"has shown no sign for {self._settings.demotion_ms // 1000} s", write)
 
-    def _is_known_false_alarm(self, signs: BrokerSigns) -> bool:
-        return signs.names == [Sign.UNREACHABLE] and demotion_of(self._state, signs.id) is Demotion.FORBIDDEN
+    def _is_time_over(self, broker_id: int, clock: float) -> bool:
+        return clock - self._last_sign_at[broker_id] >= self._settings.demotion_ms / 1000
 
-    def _causes_to_act(self, signs: BrokerSigns, excused: set[int], clock: float) -> list[Sign]:
-        """The signs of the only degraded broker that may be acted on now."""
-        if clock < self._acts_from or self._last_sign_at.keys() - {signs.id}:
-            return []
-        if demotion_of(self._state, signs.id) is Demotion.FORBIDDEN:
-            return []
-        others = [known for other, known in self.detector.evidence.items() if other not in (signs.id, *excused)]
-        if any(clock - known.suspected_at < QUIET_S for known in others):
-            return []
-        enabled = self._settings.demote_brokers_on
+    def _promote(self, broker_id: int, why: str, write: Write) -> None:
+        write([ConfigRecord(BROKER_CONFIG, str(broker_id), DEMOTED, None)], f"broker {broker_id} {why}")
+        del self._last_sign_at[broker_id]
+
+    def _causes_to_act(self, broker_id: int, clock: float) -> frozenset[Sign]:
+        """The signs of a broker that may be acted on now."""
+        is_alone = self._suspected_at.keys() == {broker_id}
+        if not is_alone or clock < self._acts_from or demotion_of(self._state, broker_id) is Demotion.FORBIDDEN:
+            return frozenset()
+        others = (known for other, known in self.detector.evidence.items() if other != broker_id)
         # A report against another broker is the beginning of a sign, unless it comes from the degraded broker itself.
-        if any(known.reports.keys() - {signs.id} for known in others):
-            enabled -= {Sign.DROPPED}
-        return [sign for sign in signs.names if sign in enabled]
+        may_spread = any(set(known.reporters) - {broker_id} for known in others)
+        may_spread |= any(not self._is_time_over(other, clock) for other in self._last_sign_at if other != broker_id)
+        return self.enabled_signs(broker_id) - ({Sign.DROPPED} if may_spread else set())
 
-    def _demote(self, broker_id: int, causes: list[Sign], clock: float, write: Write) -> None:
-        """Demote the broker unless it is demoted already, and start the job that its partitions still need."""
-        is_new = not is_demoted(self._state, broker_id)
-        if is_new:
-            record = ConfigRecord(BROKER_CONFIG, str(broker_id), DEMOTED, Demotion.AUTOMATIC.value)
-            write([record], f"broker {broker_id} is {' and '.join(causes)}")
-            self._last_sign_at[broker_id] = clock
-            self._shrinks.pop(broker_id, None)
-        if causes == [Sign.UNREACHABLE]:
-            if is_new:
-                self._jobs.add(JobKind.DEMOTE, broker_id)
-        elif is_new or self._leaving != broker_id:
-            self._jobs.add(JobKind.LEAVE_ISRS, broker_id)
-        elif self._grown:
-            self._jobs.add(JobKind.LEAVE_ISRS, broker_id, keys=sorted(self._grown))
+    def _demote(self, broker_id: int, causes: frozenset[Sign], now: Instant, write: Write) -> None:
+        reason = f"broker {broker_id} is {' and '.join(sign for sign in Sign if sign in causes)}"
+        for older in list(self._last_sign_at):
+            self._promote(older, f"shows no sign, and {reason}", write)
+        write([ConfigRecord(BROKER_CONFIG, str(broker_id), DEMOTED, Demotion.AUTOMATIC.value)], reason)
+        self._shrinks.pop(broker_id, None)
+        self.note_demotion(broker_id, now)
+
+    def _repeat_jobs(self, now: Instant) -> None:
+        """A pass reads all partitions of its broker, so it is left out if the counts or its inputs show no need."""
+        table = self._state.image.partition_table
+        busy = {job.broker_id for job in self._jobs}
+        self.last_pass = {
+            one: self.last_pass.get(one) for one in self.detector.evidence if is_demoted(self._state, one)
+        }
+        for broker_id in sorted(self.last_pass.keys() - busy):
+            is_in_isrs = table.count_of(broker_id) > table.counts.out_of_sync[broker_id]
+            must_leave = is_in_isrs and self.must_leave_isrs(broker_id, now)
+            inputs = (self._state.hash, degraded_brokers(self._state), must_leave)
+            if (table.counts.led[broker_id] or must_leave) and inputs != self.last_pass[broker_id]:
+                self.last_pass[broker_id] = inputs
+                self._jobs.add(JobKind.KEEP_DEMOTED, broker_id)

@@ -7,7 +7,7 @@ An operation can fail, as a command can. It is then rolled back and reported, an
 """
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TypeAlias
 
 import attrs
@@ -137,7 +137,7 @@ class BackgroundWork:
     def _run_periodic(self, state: State, now: Instant, on_failure: OnFailure) -> None:
         try:
             for election in self._elections:
-                self._write([*election.advance(state, self._context.settings, now)], election.reason)
+                self._write([*election.advance(state, self._context)], election.reason)
             if now >= self._token_expiry.due_at:
                 self._write(self._token_expiry.remove_expired(state, now), "delegation tokens expired")
         except Exception as exc:
@@ -150,7 +150,7 @@ class BackgroundWork:
         """Do a piece of the job, and drop it if that was the last. Return the cost, and what is to be written."""
         broker = state.brokers.get(job.broker_id)
         is_same = broker is not None and broker.epoch == job.epoch
-        if job.keys is None and job.kind in (JobKind.SHUT_DOWN, JobKind.LEAD):
+        if job.keys is None and job.kind in (JobKind.SHUT_DOWN, JobKind.LEAD, JobKind.DEMOTE, JobKind.KEEP_DEMOTED):
             job.keys = list(state.partitions.keys_of(job.broker_id))[::-1]
         match job.kind:
             case JobKind.FENCE | JobKind.FENCE_CRASHED if broker is not None and is_same:
@@ -161,15 +161,17 @@ class BackgroundWork:
             case JobKind.SHUT_DOWN if broker is not None and is_same and broker.shutting_down and not broker.fenced:
                 return self._shut_down(state, job, broker)
             case JobKind.LEAD if broker is not None and is_same and broker.active:
-                return self._lead(state, job, lambda row: broker.id in row.replicas)
+                return self._change(state, job, lambda rows: self._lead(state, rows, broker.id))
             case JobKind.LEAD_ALL:
                 if job.keys is None:
                     job.keys = [*reversed(state.partitions.keys_having(LEADERLESS))]
-                return self._lead(state, job, lambda _row: True)
-            case JobKind.DEMOTE | JobKind.FINISH_DEMOTION | JobKind.LEAVE_ISRS if is_demoted(state, job.broker_id):
-                return self._demote(state, job)
+                return self._change(state, job, lambda rows: self._lead(state, rows, None))
+            case JobKind.DEMOTE | JobKind.KEEP_DEMOTED if is_demoted(state, job.broker_id):
+                return self._change(state, job, lambda rows: demotion.job_changes(state, self._context, job, rows))
             case JobKind.UNMARK:
-                return self._unmark(state, job)
+                if job.keys is None:
+                    job.keys = [*reversed(state.partitions.keys_having(HAS_LOST_DIRECTORY))]
+                return self._change(state, job, lambda rows: unmark_in_sync(state, rows))
         self._context.jobs.drop_first()
         return JOB_COST, None
 
@@ -210,30 +212,19 @@ class BackgroundWork:
 
         return PIECE_PARTITIONS, OwnOperation(moved, job.reason, set_shutdown_offset)
 
-    def _lead(
-        self, state: State, job: PartitionJob, is_wanted: Callable[[PartitionRow], bool]
+    def _lead(self, state: State, rows: list[PartitionRow], broker_id: int | None) -> Iterable[Record]:
+        offline = (row for row in rows if row.leader == NO_LEADER and broker_id in (None, *row.replicas))
+        return lead_leaderless(state, self._context.settings, offline)
+
+    def _change(
+        self, state: State, job: PartitionJob, decide: Callable[[list[PartitionRow]], Iterable[Record]]
     ) -> tuple[int, OwnOperation | None]:
+        """Do a piece of a job that looks at each of its partitions once."""
         assert job.keys is not None
-        rows = [row for row in _take(state, job.keys) if row.leader == NO_LEADER and is_wanted(row)]
-        if not job.keys:
-            self._context.jobs.drop_first()
-        return PIECE_PARTITIONS, OwnOperation([*lead_leaderless(state, self._context.settings, rows)], job.reason)
-
-    def _demote(self, state: State, job: PartitionJob) -> tuple[int, OwnOperation | None]:
-        if job.keys is None:
-            job.keys = list(state.partitions.keys_of(job.broker_id))[::-1]
-        changes = demotion.job_changes(state, self._context.settings, job.kind, job.broker_id, _take(state, job.keys))
-        if not job.keys:
-            self._context.jobs.drop_first()
-        return PIECE_PARTITIONS, OwnOperation([*changes], job.reason)
-
-    def _unmark(self, state: State, job: PartitionJob) -> tuple[int, OwnOperation | None]:
-        if job.keys is None:
-            job.keys = [*reversed(state.partitions.keys_having(HAS_LOST_DIRECTORY))]
         rows = _take(state, job.keys)
         if not job.keys:
             self._context.jobs.drop_first()
-        return PIECE_PARTITIONS, OwnOperation([*unmark_in_sync(state, rows)], job.reason)
+        return PIECE_PARTITIONS, OwnOperation([*decide(rows)], job.reason)
 
 
 def _take(state: State, keys: list[PartitionKey]) -> list[PartitionRow]:

@@ -28,7 +28,7 @@ brokers of one address or of the cluster disconnect together, the path to them i
 The evidence can still be wrong: a proxy that carries all connections from and to one broker ends just as that broker
 would. To limit the harm, at most half of the brokers are fenced early within one session timeout.
 
-Nothing here is replicated. Each leadership has its own detector, which starts without evidence.
+Each leadership has its own detector, which starts without evidence of crashes.
 """
 
 import math
@@ -40,6 +40,7 @@ import attrs
 
 from yakt.controller.sessions import BrokerSessions
 from yakt.ids import Instant
+from yakt.image.demotion import stored_evidence
 from yakt.image.state import State
 from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.settings import ControllerSettings
@@ -52,6 +53,8 @@ RETRY_MIN_S, RETRY_MAX_S = 0.1, 60.0
 """The bounds of the pause between the probes of an UNPROVEN port, which doubles each time."""
 RETRY_KNOWN_MAX_S = 5.0
 """The longest pause for a port that has accepted before, so that a repaired broker soon counts as reachable."""
+STARTING_REFUSALS = 5
+"""A broker listens only after it was unfenced, so this many refusals do not count until the port has accepted."""
 REFRESH_MIN_S, REFRESHES_PER_S = 1.0, 50
 """OPEN ports are probed again at most this often: for each port, and for all ports together."""
 SUSPECT_DELAYS_S = (0.02, 0.05, 0.1, 0.25, 0.5)
@@ -104,6 +107,8 @@ class Probe:
 @attrs.define
 class _Port:
     number: int
+    is_expected: bool
+    """Whether the listener has ever accepted a probe, also at another address or from another controller."""
     state: PortState = PortState.UNPROVEN
     since: float = -math.inf
     """When an OPEN port last accepted, or when a port became SUSPECT."""
@@ -167,18 +172,20 @@ class CrashDetector:
         return [number for number in ports if self._claims[broker.host, number] == 1]
 
     def failing_ports(self, broker_id: int) -> dict[int, int]:
-        """The ports of a live broker that used to accept probes, with the number of failures in a row; for `signs`.
+        """The ports that should be OPEN but are not, with the number of failures in a row; for `signs`.
 
         The port of a listener that the broker has removed refuses connections. A broker cannot remove all of its
         listeners, so a refusal counts only if all registered ports are failing.
         """
-        broker = self._brokers.get(broker_id)
-        if broker is None:
-            return {}
-        failing = [port for port in broker.ports.values() if port.failures and port.has_accepted]
+        broker = self._brokers[broker_id]
+        failing = [port for port in broker.ports.values() if port.is_expected and port.state is not PortState.OPEN]
         if len(failing) < len(broker.ports):
-            failing = [port for port in failing if not port.is_refusing]
-        return {port.number: port.failures for port in failing if self._claims[broker.host, port.number] == 1}
+            failing = [port for port in failing if not (port.is_refusing and port.failures)]
+        return {
+            port.number: port.failures - (STARTING_REFUSALS if port.is_refusing and not port.has_accepted else 0)
+            for port in failing
+            if self._claims[broker.host, port.number] == 1
+        }
 
     def host_of(self, broker_id: int) -> str | None:
         """The IP address that the heartbeats of an unfenced broker come from; None if none has arrived."""
@@ -199,7 +206,9 @@ class CrashDetector:
         broker = self._brokers.get(broker_id)
         if broker is None or (broker.epoch, broker.host, set(broker.ports)) != (epoch, host, numbers):
             self._forget(broker_id)
-            ports = {number: _Port(number) for number in sorted(numbers)}
+            reached = stored_evidence(self._state, broker_id).reached
+            expected = {point.port for point in row.end_points if point.name in reached}
+            ports = {number: _Port(number, number in expected) for number in sorted(numbers)}
             broker = self._brokers[broker_id] = _Broker(broker_id, epoch, host, ports)
             self._claims.update((host, number) for number in numbers)
         if broker.connection != connection:
@@ -261,14 +270,14 @@ class CrashDetector:
             return None  # The broker may just have crashed, so this says nothing about the port of the live broker.
         if outcome is Outcome.ACCEPTED:
             port.state, port.since, port.retry_s = PortState.OPEN, now, RETRY_MIN_S
-            port.has_accepted = True
+            port.has_accepted = port.is_expected = True
             port.failures = 0
         else:
             port.state = PortState.UNPROVEN
             port.failures += 1
             port.is_refusing = outcome is Outcome.REFUSED
             self._schedule(broker, port, now + port.retry_s)
-            port.retry_s = min(2 * port.retry_s, RETRY_KNOWN_MAX_S if port.has_accepted else RETRY_MAX_S)
+            port.retry_s = min(2 * port.retry_s, RETRY_KNOWN_MAX_S if port.is_expected else RETRY_MAX_S)
         return None
 
     # --- the decision -------------------------------------------------------------------------------------------------
@@ -332,6 +341,8 @@ class CrashDetector:
             self._waiting.pop(port.probe, None)
         port.state, port.probe = PortState.UNPROVEN, None
         port.failures = 0
+        if port.is_expected:
+            port.retry_s = RETRY_MIN_S
 
     def _doubt(self, broker: _Broker) -> None:
         """Discard the evidence about a broker. Its next heartbeat starts the probes again."""

@@ -1,16 +1,25 @@
 """Demotes and promotes brokers. A demoted broker leads only where no other replica can.
 
-The demotion itself is one config, by which `leader_election` ranks the broker. This module moves the leaderships that
-the broker has at that moment. BROKER DEMOTE does that in the same decision, so that its answer and its dry run can
-count them. If the config is set in any other way, a job does it, which `auto_demotion` starts.
+Theory of operation. A demotion is one config, by which `leader_election` ranks the broker when a partition needs a new
+leader. No change of an ISR deposes a demoted leader. One job does that, `job_changes`, which `auto_demotion` repeats
+while the broker is demoted. The job looks only at the present state, so it also finds what the broker has inherited
+since, and what a previous controller has left undone.
+
+Deposing a live leader deletes the records with acks=1 that only this leader has. So the job skips the partitions whose
+followers may be catching up (`catch_up`), and turns to an eligible replica outside the ISR only while the broker shows
+an enabled sign. Neither limit applies to the first pass (JobKind.DEMOTE), because the operator has asked for it, or the
+broker has just stopped serving. BROKER DEMOTE makes that pass in its own decision, so that it can count the changes.
+
+A stalled or dropped broker is of no use as a follower either, and its leaders would wait for it until
+replica.lag.time.max.ms has passed. So the job also removes it from the ISRs, if it is the only broker at fault.
 """
 
 from collections.abc import Iterable, Iterator
 
 from yakt.controller.decision import Decision, DecisionContext, Pieces
-from yakt.controller.leader_election import ANY_LEADER, ElectionType, PartitionTarget
+from yakt.controller.leader_election import ElectionType, PartitionTarget
 from yakt.controller.partition_change import PartitionChangeBuilder, without
-from yakt.controller.partition_jobs import PIECE_PARTITIONS, JobKind
+from yakt.controller.partition_jobs import PIECE_PARTITIONS, JobKind, PartitionJob
 from yakt.controller.warnings import add_warning
 from yakt.image.demotion import demotion_of, is_demoted, signs_of
 from yakt.image.lookups import find_broker
@@ -19,16 +28,15 @@ from yakt.image.state import State
 from yakt.metadata.answers import Pairs
 from yakt.metadata.commands import DemoteBroker, PromoteBroker
 from yakt.metadata.demotion import DEMOTED, Demotion, parse_demotion
-from yakt.metadata.records import NO_LEADER, NO_LEADER_CHANGE, ConfigRecord, PartitionChangeRecord
+from yakt.metadata.records import NO_LEADER, ConfigRecord, PartitionChangeRecord
 from yakt.metadata.rows import BROKER_CONFIG, PartitionRow
-from yakt.metadata.settings import ControllerSettings
 
 ISR_MIN = 2
 """Removing a degraded broker never leaves fewer members than this, whatever min.insync.replicas allows."""
 
 
 def demote(state: State, command: DemoteBroker, context: DecisionContext) -> Decision:
-    """BROKER DEMOTE. Repeating the command moves what the broker has come to lead since."""
+    """BROKER DEMOTE. Repeating the command moves what the broker has come to lead since, without waiting."""
     broker_id = find_broker(state, command.id).id
     before = demotion_of(state, broker_id)
     pairs: Pairs = {}
@@ -36,7 +44,7 @@ def demote(state: State, command: DemoteBroker, context: DecisionContext) -> Dec
     def decide() -> Pieces:
         if before is not Demotion.MANUAL:
             yield [ConfigRecord(BROKER_CONFIG, str(broker_id), DEMOTED, Demotion.MANUAL.value)]
-        builder = PartitionChangeBuilder(state, also_demoted=broker_id)
+        builder = PartitionChangeBuilder(state)
         keys = list(state.partitions.keys_of(broker_id))
         moved = staying = out_of_sync = 0
         for start in range(0, len(keys), PIECE_PARTITIONS):
@@ -44,25 +52,22 @@ def demote(state: State, command: DemoteBroker, context: DecisionContext) -> Dec
                 yield []
             rows = map(state.partitions.get, keys[start : start + PIECE_PARTITIONS])
             led = [row for row in rows if row is not None and row.leader == broker_id]
-            changes = [change for row in led if (change := move_leadership(builder, row)) is not None]
+            changes = [change for row in led if (change := builder.depose(row)) is not None]
             moved += len(changes)
             out_of_sync += sum(change.isr == (change.leader,) for change in changes)
             staying += len(led) - len(changes)
             if changes:
                 yield changes
         pairs.update(moved=moved, staying=staying)
-        add_warning(pairs, _costs(broker_id, before, moved, staying, out_of_sync))
+        add_warning(pairs, _costs(broker_id, before, staying, out_of_sync))
         if staying:
             pairs["hint"] = f"PARTITION LIST leader={broker_id}"
 
     return Decision(decide(), pairs, may_split=True, is_bulk=True)
 
 
-def _costs(
-    broker_id: int, before: Demotion | None, moved: int, staying: int = 0, out_of_sync: int = 0
-) -> Iterator[str]:
-    if moved:
-        yield f"Records with acks=1 that only broker {broker_id} has are lost."
+def _costs(broker_id: int, before: Demotion | None, staying: int = 0, out_of_sync: int = 0) -> Iterator[str]:
+    yield f"Records with acks=1 that only broker {broker_id} has are lost whenever a leadership moves, now or later."
     if out_of_sync:
         yield (
             f"In {out_of_sync} of the partitions, an eligible replica from outside the ISR takes over. If that replica "
@@ -103,38 +108,33 @@ def with_config(decision: Decision, name: str, text: str, context: DecisionConte
     elif demotion is None:
         add_warning(decision.pairs, [f"This value of {DEMOTED} demotes nobody: choose true, auto or false."])
     elif demotion is not Demotion.FORBIDDEN:
-        add_warning(decision.pairs, _costs(int(name), None, moved=1))
+        add_warning(decision.pairs, _costs(int(name), None))
         decision.then = lambda _last_offset: context.demoter.note_demotion(int(name), context.now)
     return decision
 
 
-def move_leadership(
-    builder: PartitionChangeBuilder, row: PartitionRow, *, may_leave_isr: bool = True
-) -> PartitionChangeRecord | None:
-    """The change that takes a partition from its demoted leader; None if no better replica can lead it.
-
-    With `may_leave_isr`, an eligible leader replica may take over from a leader that is alone in the ISR.
-    """
-    change = builder.build(row, ANY_LEADER, ElectionType.ONLINE)
-    if change is not None and change.leader not in (NO_LEADER, NO_LEADER_CHANGE, row.leader):
-        return change
-    return builder.hand_to_eligible(row) if may_leave_isr else None
-
-
 def job_changes(
-    state: State, settings: ControllerSettings, kind: JobKind, broker_id: int, rows: Iterable[PartitionRow]
+    state: State, context: DecisionContext, job: PartitionJob, rows: Iterable[PartitionRow]
 ) -> Iterator[PartitionChangeRecord]:
-    """The changes that a job makes to these partitions of a demoted broker."""
+    """The changes that the job makes to these partitions of a demoted broker."""
+    broker_id = job.broker_id
+    demoter = context.demoter
+    is_first_pass = job.kind is JobKind.DEMOTE
+    may_use_elr = is_first_pass or bool(demoter.enabled_signs(broker_id))
+    leaves_isrs = demoter.must_leave_isrs(broker_id, context.now)
     builder = PartitionChangeBuilder(state)
-    minimums = Minimums(state, settings.min_insync_replicas)
+    minimums = Minimums(state, context.settings.min_insync_replicas)
     for row in rows:
         change = None
-        if kind is JobKind.LEAVE_ISRS and broker_id in row.isr and len(row.isr) > max(ISR_MIN, minimums.of(row)):
+        may_move = row.leader == broker_id and (len(row.isr) > 1 or (may_use_elr and bool(row.elr)))
+        if may_move and not is_first_pass and demoter.catch_ups.is_running(row, context.now):
+            demoter.last_pass.pop(broker_id, None)
+        elif leaves_isrs and broker_id in row.isr and len(row.isr) > max(ISR_MIN, minimums.of(row)):
             # Without a new leader epoch, the leader would go on waiting for a follower that was caught up a moment
             # ago, and its high watermark would stand still (Kafka's Partition.shouldWaitForReplicaToJoinIsr).
             target = PartitionTarget(without(row.isr, broker_id), begins_epoch=True)
             change = builder.build(row, target, ElectionType.ONLINE)
-        elif row.leader == broker_id:
-            change = move_leadership(builder, row, may_leave_isr=kind is not JobKind.FINISH_DEMOTION)
+        elif may_move:
+            change = builder.depose(row)
         if change is not None and change.leader != NO_LEADER:
             yield change

@@ -18,6 +18,7 @@ from yakt.controller.partition_jobs import PIECE_PARTITIONS, UNKNOWN_OFFSET, Job
 from yakt.controller.sessions import BrokerSession
 from yakt.controller.warnings import add_warning, of_heartbeat
 from yakt.ids import Instant, Uuid
+from yakt.image.demotion import stalled_brokers
 from yakt.image.lookups import find_broker
 from yakt.image.state import State
 from yakt.metadata.answers import Pairs
@@ -245,6 +246,8 @@ def _leads_any(state: State, broker_id: int) -> bool:
 
 
 def _lowest_applied_offset(state: State, context: DecisionContext) -> int:
-    """The lowest offset that any active broker has applied; CAUGHT_UP if none is active."""
-    sessions = (context.sessions.get(row.id, row.epoch) for row in state.brokers.rows() if row.active)
+    """The lowest offset that an active broker has applied, or CAUGHT_UP. A stalled one would be awaited for ever."""
+    stalled = stalled_brokers(state)
+    awaited = (row for row in state.brokers.rows() if row.active and row.id not in stalled)
+    sessions = (context.sessions.get(row.id, row.epoch) for row in awaited)
     return min((session.applied_offset for session in sessions if session is not None), default=CAUGHT_UP)

@@ -4,7 +4,7 @@ A replica is *available* if its broker is active and its log directory is online
 have all committed records: the ISR or, if that is empty, the eligible leader replicas (KIP-966). The first of these
 rules that finds an available replica decides:
 
-1. The replica that the operator names, if it is a candidate or the election may be unclean.
+1. The replica that the target names, if it is a candidate or the election may be unclean.
 2. A candidate: the preferred replica if the election asks for it, then the present leader, then the first.
 3. The last leader, if no candidate is left. It may have lost records in a crash, but it lacks the fewest.
 4. Any replica, if the election may be unclean.
@@ -12,8 +12,9 @@ rules that finds an available replica decides:
 Rules 2 to 4 are Kafka's. A replica with the mark LOST may be empty, so these rules pass over it. `replaced_disks`
 explains the mark, and `_elect_marked` has the two exceptions.
 
-If one of the available replicas is on a demoted broker, rule 2 considers only the candidates of the best `Rank`, and
-rule 4 prefers them too. So a demoted broker leads only where nobody else can. All other partitions are not ranked.
+If one of the available replicas is on a demoted broker, rule 2 chooses a new leader only among the candidates of the
+best `Rank`, and rule 4 prefers them too. All other partitions are not ranked. A rank never deposes the present leader:
+`demotion` does that by rule 1, once it is safe.
 """
 
 from collections.abc import Container, Sequence
@@ -94,10 +95,13 @@ class Rank(IntEnum):
     DEGRADED_AND_DEMOTED = 3
 
 
-def rank_of(state: State, broker_id: int, also_demoted: int | None = None) -> Rank:
-    """The rank of a broker. `also_demoted` is one that the same operation demotes."""
+_DEMOTED_RANKS = frozenset({Rank.DEMOTED, Rank.DEGRADED_AND_DEMOTED})
+
+
+def rank_of(state: State, broker_id: int) -> Rank:
+    """The rank of a broker. One that was demoted automatically counts as degraded until it is promoted."""
     is_degraded = signs_of(state, broker_id) is not None
-    if broker_id == also_demoted or is_demoted(state, broker_id):
+    if is_demoted(state, broker_id):
         is_degraded |= demotion_of(state, broker_id) is Demotion.AUTOMATIC
         return Rank.DEGRADED_AND_DEMOTED if is_degraded else Rank.DEMOTED
     return Rank.DEGRADED if is_degraded else Rank.NORMAL
@@ -129,7 +133,6 @@ class LeaderElection:
         not_active: int | None,
         new_registration: BrokerRow | None,
         fenced_before: Container[int],
-        also_demoted: int | None,
     ) -> None:
         self._state = state
         self._also_active = also_active
@@ -138,9 +141,6 @@ class LeaderElection:
         self._fenced_before = fenced_before
         self._may_lead: dict[tuple[int, Uuid], bool] = {}
         """Whether a replica on this broker, in this directory, is available; for those that were looked up."""
-        self._also_demoted = also_demoted
-        self._demoted: set[int] = set()
-        """The demoted brokers among those that were looked up."""
         self._ranks: dict[int, Rank] = {}
 
     def elect(
@@ -160,56 +160,45 @@ class LeaderElection:
         named = target.leader
         if named is not None and named in available and (named in candidates or election is ElectionType.UNCLEAN):
             return named, named not in candidates
-        if self._demoted and not self._demoted.isdisjoint(available):
+        best = [one for one in available if one in candidates]
+        present = row.leader if row.leader in best else NO_LEADER
+        if not _DEMOTED_RANKS.isdisjoint(map(self.rank, available)):
             available.sort(key=self.rank)
-            candidates = self._best_ranked(candidates, available)
-        leader = _elect_cleanly(row, draft, candidates, available, election)
-        if leader != NO_LEADER:
-            return leader, False
+            best = [one for one in best if self.rank(one) == min(map(self.rank, best))]
+        if best:
+            wants_first = election is _PREFERRED and best[0] == draft.replicas[0]
+            return best[0] if wants_first or present == NO_LEADER else present, False
         if not candidates and draft.last_leader in available:
             return draft.last_leader, True
-        if election is ElectionType.UNCLEAN and available:
-            leader = choose_unclean(row, available, is_requested=target.is_requested)
+        if election is not ElectionType.UNCLEAN or not available:
+            return NO_LEADER, False
+        leader = choose_unclean(row, available, is_requested=target.is_requested)
         return leader, leader != NO_LEADER
 
     def rank(self, broker_id: int) -> Rank:
         """The broker's rank during this operation."""
         if broker_id not in self._ranks:
-            self._ranks[broker_id] = rank_of(self._state, broker_id, self._also_demoted)
+            self._ranks[broker_id] = rank_of(self._state, broker_id)
         return self._ranks[broker_id]
 
-    def _best_ranked(self, candidates: tuple[int, ...], available: list[int]) -> tuple[int, ...]:
-        """The candidates without those that rank below an available one."""
-        best = min((self.rank(one) for one in available if one in candidates), default=Rank.DEGRADED_AND_DEMOTED)
-        return tuple(one for one in candidates if self.rank(one) <= best)
-
     def _leader_stays(self, row: PartitionRow, draft: Draft, candidates: tuple[int, ...]) -> bool:
-        """Whether the present leader is an available candidate, and is not demoted."""
+        """Whether the present leader is an available candidate."""
         leader = row.leader
         if leader not in candidates or leader not in draft.replicas:
             return False
         replica = (leader, draft.directories[draft.replicas.index(leader)])
-        return (self._may_lead.get(replica) or self._look_up(replica)) and leader not in self._demoted
+        return self._may_lead.get(replica) or self._look_up(replica)
 
     def _look_up(self, replica: tuple[int, Uuid]) -> bool:
-        """Find out whether a replica is available, and whether its broker is demoted, and remember both."""
-        broker_id, directory = replica
-        if broker_id == self._also_demoted or is_demoted(self._state, broker_id):
-            self._demoted.add(broker_id)
-        self._may_lead[replica] = self._is_available(broker_id, directory)
+        """Whether a replica is available. Callers try `_may_lead` first, which saves a call for most partitions."""
+        if replica not in self._may_lead:
+            self._may_lead[replica] = self._is_available(*replica)
         return self._may_lead[replica]
 
     def _available_replicas(self, draft: Draft) -> list[int]:
         """The replicas on active brokers and in online directories, in their order."""
-        known = self._may_lead
-        available = []
-        for replica in zip(draft.replicas, draft.directories):  # noqa: B905  # with a keyword the call is much slower
-            may_lead = known.get(replica)
-            if may_lead is None:
-                may_lead = self._look_up(replica)
-            if may_lead:
-                available.append(replica[0])
-        return available
+        replicas = zip(draft.replicas, draft.directories)  # noqa: B905  # with a keyword the call is much slower
+        return [replica[0] for replica in replicas if self._may_lead.get(replica) or self._look_up(replica)]
 
     def _elect_marked(
         self, row: PartitionRow, draft: Draft, marked: list[int], target: PartitionTarget, election: ElectionType
@@ -242,14 +231,3 @@ class LeaderElection:
         if broker is None or not (broker.active or broker_id == self._also_active):
             return False
         return broker.is_online(directory)
-
-
-def _elect_cleanly(
-    row: PartitionRow, draft: Draft, candidates: tuple[int, ...], available: list[int], election: ElectionType
-) -> int:
-    """The best available replica among the `candidates`, which have all committed records; -1 if there is none."""
-    preferred = draft.replicas[0] if draft.replicas and election is _PREFERRED else NO_LEADER
-    for broker_id in (preferred, row.leader, *available):
-        if broker_id in candidates and broker_id in available:
-            return broker_id
-    return NO_LEADER

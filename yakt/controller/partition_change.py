@@ -8,10 +8,11 @@ from operator import attrgetter
 import msgspec
 
 from yakt.controller import eligible_leaders
-from yakt.controller.leader_election import ANY_LEADER, Draft, ElectionType, LeaderElection, PartitionTarget
+from yakt.controller.leader_election import ANY_LEADER, Draft, ElectionType, LeaderElection, PartitionTarget, Rank
 from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS
 from yakt.controller.replaced_disks import emptied_replicas
 from yakt.ids import Uuid
+from yakt.image.demotion import signs_of
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.state import State
 from yakt.metadata.directories import LOST, MIGRATING, UNASSIGNED
@@ -57,8 +58,7 @@ class PartitionChangeBuilder:
 
     The same operation may change brokers: `also_active` is one that becomes active, `not_active` one that no longer is,
     and `new_registration` replaces the registration of a broker. After an unclean shutdown, the broker that is no
-    longer active may lack records. The brokers `fenced_before` count as fenced, whatever the state says,
-    and `also_demoted` counts as demoted.
+    longer active may lack records. The brokers `fenced_before` count as fenced, whatever the state says.
     """
 
     def __init__(
@@ -71,11 +71,10 @@ class PartitionChangeBuilder:
         is_unclean_shutdown: bool = False,
         fenced_before: Container[int] = (),
         completion: Completion = Completion.ADDED_OR_ALL,
-        also_demoted: int | None = None,
     ) -> None:
         self._state = state
         self._completion = completion
-        self._election = LeaderElection(state, also_active, not_active, new_registration, fenced_before, also_demoted)
+        self._election = LeaderElection(state, also_active, not_active, new_registration, fenced_before)
         self._failed = not_active if is_unclean_shutdown else None
         self._has_elr = eligible_leaders.is_enabled(state)
         self._min_isr_of = ("", 0)
@@ -96,21 +95,24 @@ class PartitionChangeBuilder:
             self._install_leader(draft, leader, is_unclean)
         return _record_of(row, draft, target)
 
-    def hand_to_eligible(self, row: PartitionRow, to: int | None = None) -> PartitionChangeRecord | None:
-        """Let an eligible leader replica take over from a leader that is alone in the ISR; None if none can.
+    def hand_over(self, row: PartitionRow, to: int) -> PartitionChangeRecord | None:
+        """The change that lets a replica take over from a live leader in a clean election; None if it cannot.
 
-        The new leader is `to`, or else one that ranks above the present leader. The change is the one that fencing the
-        leader would make. It loses no committed record, because the high watermark stands still under min ISR.
+        An eligible leader replica can replace a leader that is alone in the ISR, as if that leader were fenced. This
+        loses no committed record, because the high watermark stands still under min ISR. The exception is a stalled
+        leader that has missed a rise of min.insync.replicas, which `config_warnings` warns of.
         """
-        if not self._has_elr or row.isr != (row.leader,):
-            return None
+        replaces_isr = self._has_elr and to in row.elr and row.isr == (row.leader,)
+        change = self.build(row, PartitionTarget(isr=() if replaces_isr else None, leader=to), _ONLINE)
+        return change if change is not None and change.leader == to else None
+
+    def depose(self, row: PartitionRow) -> PartitionChangeRecord | None:
+        """Hand a partition to the best replica that outranks its leader, once that is demoted; None if none does."""
         rank = self._election.rank
-        for member in sorted(row.elr, key=rank):
-            if member == to or (to is None and rank(member) < rank(row.leader)):
-                change = self.build(row, PartitionTarget(isr=(), leader=member), _ONLINE)
-                if change is not None and change.leader == member:
-                    return change
-        return None
+        own_rank = Rank.DEMOTED if signs_of(self._state, row.leader) is None else Rank.DEGRADED_AND_DEMOTED
+        others = [one for one in row.replicas if one != row.leader and one in row.isr + row.elr]
+        changes = (self.hand_over(row, one) for one in sorted(others, key=rank) if rank(one) < own_rank)
+        return next(filter(None, changes), None)
 
     def _apply_target(self, row: PartitionRow, target: PartitionTarget) -> Draft:
         """Start a draft with the replicas, directories, ISR and recovery state that the target asks for."""

@@ -31,8 +31,7 @@ class JobKind(Enum):
     SHUT_DOWN = "broker {} shuts down"
     LEAD = "broker {} may lead again"
     DEMOTE = "broker {} was demoted"
-    FINISH_DEMOTION = "broker {} was demoted under the previous controller"
-    LEAVE_ISRS = "broker {} was demoted, and does not replicate"
+    KEEP_DEMOTED = "broker {} is still demoted"
     LEAD_ALL = "partitions were left without a leader by the previous controller"
     UNMARK = "replicas on new disks caught up under the previous controller"
 

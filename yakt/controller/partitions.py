@@ -1,7 +1,5 @@
 """Decides about existing partitions: changes of the ISR (KIP-497), elections (KIP-460) and directories (KIP-858)."""
 
-from collections.abc import Callable
-
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.controller.leader_election import ElectionType, PartitionTarget
 from yakt.controller.partition_change import PartitionChangeBuilder, election_type, without
@@ -46,7 +44,8 @@ def alter(state: State, command: AlterPartitions, context: DecisionContext) -> D
             records.append(record)
             changed.append((row, record))
         answers.append({"error": error} if error or row is None else _state_after(row, record))
-    return Decision(records, {"partitions": answers}, _reporter(changed, context), may_split=True)
+    pairs: Pairs = {"partitions": answers}
+    return Decision(records, pairs, lambda _: context.demoter.note_isr_changes(changed, context.now), may_split=True)
 
 
 def alter_isr(state: State, command: AlterIsr, context: DecisionContext) -> Decision:
@@ -66,20 +65,7 @@ def alter_isr(state: State, command: AlterIsr, context: DecisionContext) -> Deci
     pairs: Pairs = {"partition_epoch": row.partition_epoch + 1}
     if _moves_leader(record, command.broker):
         pairs["leader"] = record.leader
-    return Decision([record], pairs, _reporter([(row, record)], context))
-
-
-def _reporter(
-    changed: list[tuple[PartitionRow, PartitionChangeRecord]], context: DecisionContext
-) -> Callable[[int], None]:
-    """A callback that passes the leader's changes on as evidence about its followers, once they are written."""
-
-    def report(_last_offset: int) -> None:
-        for row, record in changed:
-            if record.isr is not None:
-                context.demoter.note_isr_change(row, record.isr, context.now)
-
-    return report
+    return Decision([record], pairs, lambda _: context.demoter.note_isr_changes([(row, record)], context.now))
 
 
 def _find_sender(state: State, broker_id: int, epoch: int) -> BrokerRow:
@@ -109,7 +95,7 @@ def _alter_one(
 
 
 def _moves_leader(record: PartitionChangeRecord, broker_id: int) -> bool:
-    """Whether the broker that asked for the change no longer leads: a reassignment has ended, or it is demoted."""
+    """Whether the broker that asked for the change no longer leads, because a reassignment has ended."""
     return record.leader not in (NO_LEADER_CHANGE, broker_id)
 
 
@@ -227,7 +213,7 @@ def elect(state: State, command: ElectLeader, context: DecisionContext) -> Decis
     else:
         election = ElectionType.PREFERRED if command.to is None else ElectionType.ONLINE
     builder = PartitionChangeBuilder(state)
-    record = builder.hand_to_eligible(row, command.to) if command.to in row.elr else None
+    record = builder.hand_over(row, command.to) if command.to is not None and command.to in row.elr else None
     if record is None:
         record = builder.build(row, PartitionTarget(leader=command.to, is_requested=True), election)
     if (
@@ -253,9 +239,7 @@ def elect(state: State, command: ElectLeader, context: DecisionContext) -> Decis
     elif record.leader in row.elr and row.leader != NO_LEADER:
         pairs["warning"] = f"Records with acks=1 that only broker {row.leader} has are lost."
     elif command.to is not None and is_demoted(state, command.to):
-        pairs["warning"] = (
-            f"Broker {command.to} is demoted, so the next change of {row.name} can move its leader again."
-        )
+        pairs["warning"] = f"Broker {command.to} is demoted, so it leads {row.name} only until a better replica can."
     return Decision([record], pairs)
 
 

@@ -7,6 +7,7 @@ work gets its turn in between. What one piece changes is an operation of its own
 import math
 from collections.abc import Callable
 
+from yakt.controller.decision import DecisionContext
 from yakt.controller.leader_election import ANY_LEADER, ElectionType
 from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.preferred_leaders import elect_one
@@ -21,7 +22,7 @@ from yakt.metadata.settings import ControllerSettings
 PIECE_PARTITIONS = 1000
 """Partitions looked at in one call: the most elections that Kafka's controller holds at once."""
 
-Elect = Callable[[State, ControllerSettings, PartitionRow, PartitionChangeBuilder], PartitionChangeRecord | None]
+Elect = Callable[[State, DecisionContext, PartitionRow, PartitionChangeBuilder], PartitionChangeRecord | None]
 
 
 class PeriodicElection:
@@ -43,8 +44,9 @@ class PeriodicElection:
         """When `advance` has something to do."""
         return min(self._next_round_at, self._next_slice_at)
 
-    def advance(self, state: State, settings: ControllerSettings, now: Instant) -> list[PartitionChangeRecord]:
+    def advance(self, state: State, context: DecisionContext) -> list[PartitionChangeRecord]:
         """The changes of the next piece, if one is due."""
+        now = context.now
         if now >= self._next_round_at:
             self._next_round_at = Instant(now + self._interval_s)
             if not self._keys:
@@ -55,7 +57,7 @@ class PeriodicElection:
         builder = PartitionChangeBuilder(state)
         for _ in range(min(PIECE_PARTITIONS, len(self._keys))):
             row = state.partitions.get(self._keys.pop())
-            change = self._elect(state, settings, row, builder) if row is not None and not row.is_deleted else None
+            change = self._elect(state, context, row, builder) if row is not None and not row.is_deleted else None
             if change is not None:
                 changes.append(change)
         self._next_slice_at = now if self._keys else Instant(math.inf)
@@ -70,9 +72,9 @@ def preferred(now: Instant, settings: ControllerSettings) -> PeriodicElection:
 
 
 def _elect_preferred(
-    state: State, settings: ControllerSettings, row: PartitionRow, builder: PartitionChangeBuilder
+    state: State, context: DecisionContext, row: PartitionRow, builder: PartitionChangeBuilder
 ) -> PartitionChangeRecord | None:
-    if row.leader in (NO_LEADER, row.replicas[0]):
+    if row.leader in (NO_LEADER, row.replicas[0]) or context.demoter.catch_ups.delays_election(row, context.now):
         return None
     return elect_one(row, builder)
 
@@ -88,9 +90,9 @@ def unclean(now: Instant, settings: ControllerSettings) -> PeriodicElection:
 
 
 def _elect_unclean(
-    state: State, settings: ControllerSettings, row: PartitionRow, builder: PartitionChangeBuilder
+    state: State, context: DecisionContext, row: PartitionRow, builder: PartitionChangeBuilder
 ) -> PartitionChangeRecord | None:
-    if row.leader != NO_LEADER or not is_unclean_election_allowed(state, settings, row.topic):
+    if row.leader != NO_LEADER or not is_unclean_election_allowed(state, context.settings, row.topic):
         return None
     change = builder.build(row, ANY_LEADER, ElectionType.UNCLEAN)
     return change if change is not None and change.leader not in (NO_LEADER, NO_LEADER_CHANGE) else None

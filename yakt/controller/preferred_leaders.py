@@ -33,7 +33,7 @@ short.
 def elect_one(row: PartitionRow, builder: PartitionChangeBuilder) -> PartitionChangeRecord | None:
     """The change that hands a partition from its leader to its first replica; None if that replica cannot lead.
 
-    The replica must be in sync, on an active broker, and in a log directory that is online. So no record is lost.
+    The replica must be in sync, on an active broker, and in a log directory that is online.
     """
     preferred = row.replicas[0]
     if preferred not in row.isr:

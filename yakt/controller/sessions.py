@@ -48,6 +48,11 @@ class BrokerSession:
     overdue_at: float = math.inf
     """When the session would have ended, if a handover had not postponed the fencing. A heartbeat resets it."""
 
+    @property
+    def heartbeat_at(self) -> float:
+        """When the last heartbeat arrived."""
+        return min(self.ends_at, self.overdue_at) - self.length_s
+
 
 class BrokerSessions:
     """All sessions, for the controller of one leadership."""

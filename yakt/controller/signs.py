@@ -3,13 +3,13 @@
 A heartbeat proves only that one thread of a broker runs and can reach the controller. Three other things that the
 controller sees say more. Each has harmless causes too, and the rules here exclude those that can be told apart.
 
-*Stalled*: the broker has not fetched the metadata log for a session, although it did before. A broker appends what it
+*Stalled*: a Kafka broker has not fetched the metadata log for a session. A broker appends everything that it
 fetches to its disk, so it stops fetching when that disk hangs. The offset in its heartbeats would be a worse sign,
 because it also stands still while a healthy broker creates thousands of partitions. The time starts again whenever a
 heartbeat is late, because the whole process is then paused or cut off, which is a matter for its session. The time also
 starts again while no broker fetches, because the fault is then the controller's. The next fetch ends the sign.
 
-*Unreachable*: a port that used to accept the probes of `crashes` has failed FAILURES_MIN times in a row, while another
+*Unreachable*: a listener that has ever accepted a probe of `crashes` has failed FAILURES_MIN in a row, while another
 broker can be reached. The sign ends when the port accepts again.
 
 *Dropped*: within REPORTS_S, two leaders have dropped the broker from an ISR. Each must have kept another follower,
@@ -18,188 +18,217 @@ reassigned or throttled, or the follower has not yet applied the partition's las
 broker must send a heartbeat, and has CONFIRM_S to rejoin, which a broker that was only paused does. Rejoining any ISR
 ends the sign and clears the reports.
 
-The evidence is not replicated, but the signs are written to the log. So every node can report them, and the next
-controller keeps a sign until it sees it end. All times are read from the sessions' clock, which stands still while
-this controller is paused. This module only observes; `auto_demotion` acts.
+For each sign, an active broker has a `Status`. Every session starts without a sign, and success always leads to CLEAR:
+
+    UNPROVEN or CLEAR --- starts to fail ---> SUSPECT --- goes on failing, without an excuse ---> SHOWN
+
+The signs are written to the log, so every node can report them, and the next controller keeps them. The log also has
+what cannot be observed again during a fault (`BrokerEvidence`): the listeners that were reached, by name, because
+addresses change, and the reports. So a fault is found again after a restart, a fencing or a failover. All times are
+read from the sessions' clock, which stands still while this controller is paused. `auto_demotion` acts on the signs.
 """
 
 import math
+from enum import Enum, auto
 
 import attrs
 
 from yakt.controller.crashes import CrashDetector
+from yakt.controller.delta import MetadataDelta
 from yakt.controller.sessions import BrokerSession, BrokerSessions
 from yakt.ids import Instant
-from yakt.image.demotion import degraded_brokers
-from yakt.image.partition_counts import PartitionCounts
-from yakt.image.state import State
+from yakt.image.demotion import signs_of, stored_evidence
+from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.demotion import Sign
-from yakt.metadata.rows import TOPIC_CONFIG, BrokerSigns, PartitionRow
+from yakt.metadata.rows import TOPIC_CONFIG, BrokerEvidence, BrokerRow, BrokerSigns, PartitionRow
 
 FAILURES_MIN = 7
 """With the backoff of the probes, this many failures take about 12 s."""
 FAILURES_SUSPECT = 2
 REPORTS_S = 60.0
 CONFIRM_S = 2.0
+REJOIN_S = 30.0
+"""Takes the place of CONFIRM_S if the reports are from an earlier session, after which the broker has to catch up."""
+_SIGNS = tuple(Sign)
 _THROTTLED = "follower.replication.throttled.replicas"
+
+
+class Status(Enum):
+    """How close a broker is to one sign. CLEAR also applies where nothing is expected of the broker."""
+
+    UNPROVEN = auto()
+    CLEAR = auto()
+    SUSPECT = auto()
+    SHOWN = auto()
+
+
+@attrs.define
+class Timed:
+    """A status that time can change. `since` is when that time started to count."""
+
+    status: Status
+    since: float = math.inf
 
 
 @attrs.define
 class Evidence:
-    """What is known about one registration of an active broker."""
+    """What is known about one session of an active broker. For `reached` and `reporters`, see `BrokerEvidence`."""
 
     session: BrokerSession
-    fetched_at: float | None = None
-    """When the broker last fetched from this controller; None if it never has."""
-    excused_at: float = -math.inf
-    """The last time at which the broker's silence had another explanation."""
-    late_at: float = -math.inf
-    """The last time at which its heartbeat was overdue."""
-    reports: dict[int, float] = attrs.Factory(dict)
-    """By leader, when that leader last dropped the broker."""
-    reported_at: float = math.inf
-    """When the second leader reported."""
-    suspected_at: float = -math.inf
-    """The last time at which the broker had a sign, or was on its way to being stalled or unreachable."""
-    is_stalled: bool = False
+    fetching: Timed
+    listening: Status
+    replicating: Timed
+    reached: tuple[str, ...]
+    reporters: tuple[int, ...]
     unreachable_ports: tuple[int, ...] = ()
-    dropped_by: tuple[int, ...] = ()
 
-    @property
-    def heartbeat_at(self) -> float:
-        """When the last heartbeat arrived."""
-        return min(self.session.ends_at, self.session.overdue_at) - self.session.length_s
+    def signs_with(self, *wanted: Status) -> set[Sign]:
+        """The signs that have one of these statuses."""
+        statuses = (self.fetching.status, self.listening, self.replicating.status)
+        return {sign for sign, status in zip(_SIGNS, statuses, strict=True) if status in wanted}
 
-    def is_fetching(self, clock: float) -> bool:
-        """Whether the broker has fetched within half a session."""
-        return self.fetched_at is not None and clock - self.fetched_at < self.session.length_s / 2
+    def set_reporters(self, reporters: tuple[int, ...], clock: float) -> None:
+        """Replace the reports, and start their time."""
+        self.reporters = reporters
+        self.replicating = Timed(Status.SUSPECT if reporters else Status.CLEAR, clock)
 
 
 class SignDetector:
-    """Collects the evidence during one leadership. `state` has what is decided, and `counts` what is committed."""
+    """Collects the evidence during one leadership."""
 
-    def __init__(self, state: State, counts: PartitionCounts, sessions: BrokerSessions) -> None:
+    def __init__(self, state: MetadataDelta, sessions: BrokerSessions, cluster_id: str) -> None:
         self._state = state
-        self._counts = counts
         self._sessions = sessions
+        self._cluster_id = cluster_id
+        self._last_fetch_at = -math.inf
+        """When any unfenced broker last fetched."""
         self.evidence: dict[int, Evidence] = {}
-        """By id, for the active brokers about which anything is known."""
 
-    def inherit_signs(self) -> None:
-        """Take over the signs that the previous controller has written. The brokers' sessions must be open."""
-        for signs in degraded_brokers(self._state):
-            if (known := self._evidence_of(signs.id)) is not None:
-                known.is_stalled = signs.is_stalled
-                known.unreachable_ports = signs.unreachable_ports
-                known.dropped_by = signs.dropped_by
+    def inherit(self, now: Instant) -> None:
+        """Take over the reports and signs of the previous controller. The brokers' sessions must be open."""
+        for broker_id in self._state.broker_ids():
+            if (known := self._evidence_of(broker_id, now)) is None:
+                continue
+            signs = signs_of(self._state, broker_id) or BrokerSigns(broker_id, known.session.epoch)
+            known.set_reporters(signs.dropped_by or stored_evidence(self._state, broker_id).reporters, now)
+            known.unreachable_ports = signs.unreachable_ports
+            if signs.is_stalled:
+                known.fetching.status = Status.SHOWN
+            if signs.dropped_by:
+                known.replicating.status = Status.SHOWN
 
     def note_fetch(self, broker_id: int, now: Instant) -> None:
         """A request for the log or for a snapshot has arrived from this replica id."""
-        known = self.evidence.get(broker_id) or self._evidence_of(broker_id)
-        if known is not None:
-            known.fetched_at = self._sessions.clock(now)
-            known.is_stalled = False
+        if (known := self.evidence.get(broker_id)) is not None:
+            known.fetching.status = Status.CLEAR
+            known.fetching.since = self._last_fetch_at = self._sessions.clock(now)
+        elif (row := self._state.brokers.get(broker_id)) is not None and not row.fenced:
+            self._last_fetch_at = self._sessions.clock(now)
 
-    def note_isr_change(self, before: PartitionRow, isr: tuple[int, ...], now: Instant) -> None:
-        """The leader of a partition has changed its ISR."""
+    def note_isr_change(self, before: PartitionRow, isr: tuple[int, ...], clock: float) -> bool:
+        """The leader of a partition has changed its ISR. Returns whether that is a new report."""
         for member in isr:
-            if member not in before.isr and (known := self.evidence.get(member)) is not None:
-                known.reports.clear()
-                known.dropped_by = ()
+            if member not in before.isr and (known := self._evidence_of(member, clock)) and known.reporters:
+                known.set_reporters((), clock)
         dropped = [member for member in before.isr if member not in isr]
         keeps_follower = len(before.isr) - len(dropped) > 1
         if not dropped or not keeps_follower or before.adding or before.removing:
-            return
+            return False
         if self._state.config(TOPIC_CONFIG, before.topic, _THROTTLED):
-            return
-        clock = self._sessions.clock(now)
-        for known in filter(None, map(self._evidence_of, dropped)):
-            if not 0 <= known.session.applied_offset < before.offset:
-                if before.leader not in known.reports and len(known.reports) == 1:
-                    known.reported_at = clock
-                known.reports[before.leader] = clock
+            return False
+        is_new = False
+        for member in dropped:
+            known = self._evidence_of(member, clock)
+            if known and len(known.reporters) < 2 and not 0 <= known.session.applied_offset < before.offset:
+                is_new |= before.leader not in known.reporters
+                known.set_reporters(tuple(sorted({*known.reporters, before.leader})), clock)
+        return is_new
 
-    def find_signs(self, now: Instant, crashes: CrashDetector | None) -> list[BrokerSigns]:
+    def find_signs(self, clock: float, crashes: CrashDetector | None) -> list[BrokerSigns]:
         """Judge the evidence, and return the signs of all brokers. Call this several times in a session."""
-        clock = self._sessions.clock(now)
-        broker_ids = list(self.evidence) if crashes is None else {*self.evidence, *self._state.broker_ids()}
-        brokers = list(filter(None, map(self._evidence_of, broker_ids)))
-        is_anybody_fetching = any(known.is_fetching(clock) for known in brokers)
+        brokers = [(row, known) for row in self._state.brokers.rows() if (known := self._evidence_of(row.id, clock))]
+        self.evidence = {row.id: known for row, known in brokers}
         is_anybody_reached = crashes is not None and any(
             crashes.watched_ports(one) and not crashes.failing_ports(one) for one in self.evidence
         )
         found = []
-        for known in brokers:
+        for row, known in brokers:
             session = known.session
-            if clock - known.heartbeat_at > session.length_s / 2:
-                known.late_at = clock
-            if known.late_at == clock or not is_anybody_fetching:
-                known.excused_at = clock
-            self._judge_fetches(known, clock)
-            self._judge_ports(known, clock, crashes, is_anybody_reached)
-            if known.reports or known.dropped_by:
-                self._judge_reports(known, clock)
-            if known.is_stalled or known.unreachable_ports or known.dropped_by:
-                known.suspected_at = clock
-                found.append(
-                    BrokerSigns(
-                        session.broker_id, session.epoch, known.is_stalled, known.unreachable_ports, known.dropped_by
-                    )
-                )
+            is_late = session.origin is None or clock - session.heartbeat_at > session.length_s / 2
+            self._judge_fetches(known, clock, is_late)
+            self._judge_ports(known, row, crashes, is_excused=is_late or not is_anybody_reached)
+            if known.reporters:
+                self._judge_reports(known, clock, is_late)
+            if shown := known.signs_with(Status.SHOWN):
+                dropped_by = known.reporters if Sign.DROPPED in shown else ()
+                found.append(BrokerSigns(row.id, row.epoch, Sign.STALLED in shown, known.unreachable_ports, dropped_by))
         return found
 
-    def beginning_signs(self, broker_id: int, now: Instant, crashes: CrashDetector | None) -> set[Sign]:
-        """Which of *stalled* and *unreachable* the broker is, or will soon be if nothing changes."""
-        signs = set()
-        known = self.evidence.get(broker_id)
-        if known is not None and known.fetched_at is not None and not known.is_fetching(self._sessions.clock(now)):
-            signs.add(Sign.STALLED)
-        if crashes is not None and max(crashes.failing_ports(broker_id).values(), default=0) >= FAILURES_SUSPECT:
-            signs.add(Sign.UNREACHABLE)
-        return signs
+    def unstored(self) -> list[BrokerEvidence]:
+        """The rows in which the log is out of date."""
+        rows = (BrokerEvidence(one, known.reached, known.reporters) for one, known in self.evidence.items())
+        return [row for row in rows if row != stored_evidence(self._state, row.id)]
 
-    def _judge_fetches(self, known: Evidence, clock: float) -> None:
-        if known.fetched_at is not None and not known.is_fetching(clock):
-            known.suspected_at = clock
-            known.is_stalled |= clock - max(known.fetched_at, known.excused_at) >= known.session.length_s
+    def possible_signs(self, broker_id: int, clock: float) -> set[Sign]:
+        """The signs that are not ruled out for a broker; empty if it is seen to work."""
+        known = self._evidence_of(broker_id, clock)
+        return set(Sign) if known is None else set(Sign) - known.signs_with(Status.CLEAR)
 
-    def _judge_ports(
-        self, known: Evidence, clock: float, crashes: CrashDetector | None, is_anybody_reached: bool
-    ) -> None:
-        broker_id = known.session.broker_id
-        if crashes is None:
+    def _judge_fetches(self, known: Evidence, clock: float, is_late: bool) -> None:
+        fetching = known.fetching
+        session_s = known.session.length_s
+        if fetching.status is not Status.CLEAR and (is_late or clock - self._last_fetch_at >= session_s / 2):
+            fetching.since = clock
+        elif clock - fetching.since >= session_s and fetching.status is Status.SUSPECT:
+            fetching.status = Status.SHOWN
+        elif clock - fetching.since >= session_s / 2 and fetching.status is not Status.SHOWN:
+            fetching.status = Status.SUSPECT
+
+    def _judge_ports(self, known: Evidence, row: BrokerRow, crashes: CrashDetector | None, is_excused: bool) -> None:
+        if crashes is None and known.session.origin is not None:
             # The first heartbeat would have started crash detection. Without it, the sign could never be seen to end.
-            if known.session.origin is not None:
-                known.unreachable_ports = ()
-            return
-        failing = crashes.failing_ports(broker_id)
-        if not failing and not known.unreachable_ports:
-            return
-        if max(failing.values(), default=0) >= FAILURES_SUSPECT:
-            known.suspected_at = clock
-        ports = set(known.unreachable_ports).difference(crashes.watched_ports(broker_id))
-        if is_anybody_reached and known.late_at != clock:
-            ports.update(port for port, failures in failing.items() if failures >= FAILURES_MIN)
-        known.unreachable_ports = tuple(sorted(ports))
+            known.unreachable_ports = ()
+            known.listening = Status.CLEAR
+        elif crashes is not None and crashes.host_of(row.id) is not None:
+            failing = crashes.failing_ports(row.id)
+            accepting = crashes.watched_ports(row.id)
+            failed = [port for port, failures in failing.items() if failures >= FAILURES_MIN and not is_excused]
+            ports = {*known.unreachable_ports, *failed, *accepting}
+            reached = {point.name for point in row.end_points if point.port in ports or point.name in known.reached}
+            known.reached = tuple(sorted(reached))
+            known.unreachable_ports = tuple(sorted(ports.difference(accepting)))
+            known.listening = Status.CLEAR
+            if failing:
+                known.listening = Status.SUSPECT if max(failing.values()) >= FAILURES_SUSPECT else Status.UNPROVEN
+        if known.unreachable_ports:
+            known.listening = Status.SHOWN
 
-    def _judge_reports(self, known: Evidence, clock: float) -> None:
-        known.reports = {leader: at for leader, at in known.reports.items() if clock - at <= REPORTS_S}
-        is_confirmed = (
-            known.heartbeat_at > known.reported_at and clock >= max(known.reported_at, known.late_at) + CONFIRM_S
-        )
-        if not self._counts.out_of_sync[known.session.broker_id]:
-            known.dropped_by = ()  # Its partitions were deleted or moved, so it has no ISR left to rejoin.
-        elif len(known.reports) > 1 and is_confirmed and not known.dropped_by:
-            known.dropped_by = tuple(sorted(known.reports)[:2])
+    def _judge_reports(self, known: Evidence, clock: float, is_late: bool) -> None:
+        replicating = known.replicating
+        waited_s = clock - replicating.since
+        # The counts are of the committed state, so they may lack a report that has just been decided.
+        has_isr_to_rejoin = self._state.image.partition_table.counts.out_of_sync[known.session.broker_id] > 0
+        allowed_s = REJOIN_S if replicating.status is Status.UNPROVEN else CONFIRM_S
+        is_single = len(known.reporters) == 1
+        if (waited_s >= CONFIRM_S and not has_isr_to_rejoin) or (is_single and waited_s > REPORTS_S):
+            known.set_reporters((), clock)
+        elif not is_single and is_late:
+            replicating.since = clock
+        elif not is_single and waited_s >= allowed_s and known.session.heartbeat_at > replicating.since:
+            replicating.status = Status.SHOWN
 
-    def _evidence_of(self, broker_id: int) -> Evidence | None:
-        """The evidence about an active broker, which starts anew with each session; None for any other broker."""
+    def _evidence_of(self, broker_id: int, clock: float) -> Evidence | None:
+        """The evidence about an active broker, which each session starts from the log; None for any other broker."""
         row = self._state.brokers.get(broker_id)
-        session = self._sessions.get(broker_id, row.epoch) if row is not None and row.active else None
-        if session is None:
-            self.evidence.pop(broker_id, None)
+        if row is None or not row.active or (session := self._sessions.get(broker_id, row.epoch)) is None:
             return None
         known = self.evidence.get(broker_id)
         if known is None or known.session is not session:
-            known = self.evidence[broker_id] = Evidence(session)
+            stored = stored_evidence(self._state, broker_id)
+            reporters = stored.reporters if len(stored.reporters) > 1 else ()
+            fetching = Timed(Status.UNPROVEN, clock) if is_kafka_broker(row, self._cluster_id) else Timed(Status.CLEAR)
+            listening = Status.UNPROVEN if stored.reached else Status.CLEAR
+            replicating = Timed(Status.UNPROVEN if reporters else Status.CLEAR, clock)
+            known = Evidence(session, fetching, listening, replicating, stored.reached, reporters)
+            self.evidence[broker_id] = known
         return known

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from itertools import islice
 
-from yakt.controller.demotion import move_leadership
+from yakt.controller.catch_up import CATCH_UP_S
 from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
-from yakt.image.demotion import degraded_brokers, demotion_of, is_demoted, signs_of
+from yakt.image.demotion import degraded_brokers, demotion_of, is_demoted, signs_of, stalled_brokers
 from yakt.image.image import MetadataImage
-from yakt.metadata.demotion import DEMOTED, Demotion
+from yakt.metadata.demotion import DEMOTED, Demotion, Sign
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BrokerRow, BrokerSigns, PartitionRow
 from yakt.queries.degraded import describe_signs
@@ -100,18 +100,19 @@ def _isolation(leader: int, followers: list[int]) -> Finding:
 # --- remedies ---------------------------------------------------------------------------------------------------------
 
 
-def _demoting(broker_id: int) -> Suggestion:
+def _demoting(state: MetadataImage, broker_id: int) -> Suggestion:
+    risk = f"A demotion loses the records with acks=1 that only broker {broker_id} has."
+    if broker_id in stalled_brokers(state):
+        risk += " If min.insync.replicas was raised since the broker stalled, records with acks=all can be lost too."
     return Suggestion(
-        command=f"BROKER DEMOTE {broker_id}",
-        purpose="To let other replicas lead its partitions:",
-        risk=f"A demotion loses the records with acks=1 that only broker {broker_id} has, but none with acks=all.",
+        command=f"BROKER DEMOTE {broker_id}", purpose="To let other replicas lead its partitions:", risk=risk
     )
 
 
 def _remedy(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
     """How to take one partition from its degraded leader."""
-    if move_leadership(PartitionChangeBuilder(state, also_demoted=row.leader), row) is not None:
-        yield _demoting(row.leader)
+    if PartitionChangeBuilder(state).depose(row) is not None:
+        yield _demoting(state, row.leader)
         return
     yield Finding(
         "No healthy replica is in sync or eligible, so no remedy is free of loss except repairing broker "
@@ -131,10 +132,16 @@ def _leaderships(state: MetadataImage, context: ExplainContext, broker_id: int) 
     rows = filter(None, map(state.partitions.get, state.partitions.keys_of(broker_id)))
     count = state.partition_table.counts.led[broker_id]
     led = list(islice((row for row in rows if row.leader == broker_id), min(count, PIECE_PARTITIONS)))
-    builder = PartitionChangeBuilder(state, also_demoted=broker_id)
-    staying = [row for row in led if move_leadership(builder, row) is None]
+    builder = PartitionChangeBuilder(state)
+    staying = [row for row in led if builder.depose(row) is None]
     if len(staying) < len(led):
-        yield _demoting(broker_id)
+        if is_demoted(state, broker_id) and signs_of(state, broker_id) is None and context.takes_writes:
+            yield Finding(
+                f"The controller moves its leaderships once their followers have had {CATCH_UP_S:.0f} s to catch up. "
+                "Wait for that, because an earlier election can lose records with acks=1."
+            )
+        else:
+            yield _demoting(state, broker_id)
     if staying:
         yield Finding(
             "A demotion does not move these partitions, because no better replica can lead them without the risk of "
@@ -153,7 +160,8 @@ def _demotion(state: MetadataImage, context: ExplainContext, broker: BrokerRow, 
     else:
         when = duration(context.settings.demotion_ms / 1000) if context.takes_writes else "demotion_ms"
         yield Finding(
-            f"It was demoted automatically: it leads only where no other replica can, until {when} after its last sign."
+            f"It was demoted automatically: it leads only where no other replica can, until {when} after its last "
+            "sign, and until it is seen to work."
         )
     if broker.active and not has_signs:
         yield Suggestion(command=f"BROKER PROMOTE {broker.id}", purpose="Once it is fit to lead again:")
@@ -165,7 +173,7 @@ def _why_not_demoted(state: MetadataImage, context: ExplainContext, signs: Broke
         why = f"demote_brokers_on does not list {' or '.join(signs.names)}"
     elif len(degraded_brokers(state)) > 1:
         why = "other brokers show signs too"
-    elif automatic:
+    elif automatic and context.settings.demote_brokers_on.intersection(signs.names) == {Sign.DROPPED}:
         why = f"broker {automatic[0]} already is"
     elif not context.sees_broker_configs:
         return
