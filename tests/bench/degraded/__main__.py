@@ -47,9 +47,15 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--signs", nargs="*", choices=ALL_SIGNS, default=ALL_SIGNS, help="YAKt demotes on these (default: all)"
     )
+    parser.add_argument(
+        "--kill-controller", type=float, metavar="S", help="kill YAKt's active controller S seconds into each fault"
+    )
     parser.add_argument("--data", type=Path, default=Path("/var/tmp"), help="a directory on a real disk")
     parser.add_argument("--keep", action="store_true", help="keep the logs and the data also after a success")
-    return parser.parse_args()
+    arguments = parser.parse_args()
+    if arguments.kill_controller is not None and any(ROWS[name].is_kafka for name in arguments.rows):
+        parser.error("--kill-controller works only with YAKt: add --rows yakt-short")
+    return arguments
 
 
 def main() -> int:
@@ -64,7 +70,9 @@ def main() -> int:
     for name in arguments.rows:
         directory = Path(tempfile.mkdtemp(prefix=f"yakt-degraded-{name}-", dir=arguments.data))
         setup = attrs.evolve(ROWS[name], controller_settings={"demote_brokers_on": tuple(arguments.signs)})
-        if not run_isolated(measure, directory, setup, faults, arguments.rounds, arguments.limit_s):
+        if not run_isolated(
+            measure, directory, setup, faults, arguments.rounds, arguments.limit_s, arguments.kill_controller
+        ):
             say(f"{name} FAILED; the files are in {directory}")
             status = 1
         elif arguments.keep:

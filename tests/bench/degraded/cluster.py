@@ -82,11 +82,26 @@ class DegradableCluster:
         others = [one.host for one in self.load.servers.brokers.values() if one.id != broker_id]
         self._brokers[broker_id].degrade(fault, others)
 
+    async def active_controller(self) -> int:
+        await self.rows("TOPIC LIST")  # This read waits until there is one.
+        return (await ask(self.client, "QUORUM SHOW")).pairs["leader"]
+
+    async def restart(self, server_id: int) -> None:
+        """Shut a broker or node down, and start it again without waiting for it."""
+        servers = self.load.servers
+        servers.terminate(server_id)
+        await servers.process(server_id).wait_until("down")
+        servers.start(server_id)
+
     async def heal(self) -> None:
         """End all faults and demotions, and wait until all producers write to the preferred leaders."""
         for broker in self._brokers.values():
             broker.heal()
         if self.client:
+            for node in self.load.servers.nodes.values():
+                if node.state in ("down", "paused"):
+                    self.load.servers.start(node.id)
+            await self.load.servers.wait_serving()
             await self.wait(f"TOPIC SHOW {TOPIC}", lambda rows: all(len(row["isr"]) == 3 for row in rows))
             for broker_id in self._brokers:
                 await self.wait(f"EXPLAIN broker/{broker_id}", lambda rows: "Crash detection works" in str(rows))

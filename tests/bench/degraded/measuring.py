@@ -19,7 +19,14 @@ REST_S = 3.0
 """The least time that the producers write before a fault, and again before it is healed."""
 
 
-async def measure(directory: Path, setup: Setup, faults: Sequence[Fault], rounds: int, limit_s: float) -> None:
+async def measure(
+    directory: Path,
+    setup: Setup,
+    faults: Sequence[Fault],
+    rounds: int,
+    limit_s: float,
+    kill_after_s: float | None = None,
+) -> None:
     """Print a row for each fault. Fails if a record with acks=all is lost, or if a healthy broker is demoted."""
     outages = defaultdict(list)
     audit = Audit()
@@ -34,7 +41,7 @@ async def measure(directory: Path, setup: Setup, faults: Sequence[Fault], rounds
                 if outages and not setup.is_kafka:
                     await trio.sleep(QUIET_S)  # Until then, YAKt would count the last broker as degraded too.
                 await trio.sleep(REST_S + random.uniform(0, setup.heartbeat_ms / 1000))
-                java, librdkafka = await pauses_during(cluster, broker_id, fault, limit_s)
+                java, librdkafka = await pauses_during(cluster, broker_id, fault, limit_s, kill_after_s)
                 await cluster.heal()
                 demoted = cluster.suspicions().demoted[earlier_demotions:]
                 earlier_demotions += len(demoted)
@@ -52,11 +59,17 @@ async def measure(directory: Path, setup: Setup, faults: Sequence[Fault], rounds
         print(format_row(setup.title, fault, outages[fault]), flush=True)
 
 
-async def pauses_during(cluster: DegradableCluster, broker_id: int, fault: Fault, limit_s: float) -> list[Pause]:
+async def pauses_during(
+    cluster: DegradableCluster, broker_id: int, fault: Fault, limit_s: float, kill_after_s: float | None
+) -> list[Pause]:
     """Degrade a broker, and return the longest pause of each producer with acks=all. The fault stays in place."""
+    controller = None if kill_after_s is None else await cluster.active_controller()
     cluster.degrade(broker_id, fault)
     since = time.time()
     with trio.move_on_after(limit_s) as limit:
+        if controller is not None:
+            await trio.sleep(kill_after_s)
+            await cluster.load.servers.kill(controller)
         await cluster.load.wait_writes()
     if not limit.cancelled_caught:
         await trio.sleep(REST_S)  # A partition that stops again has not recovered.

@@ -11,7 +11,7 @@ from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from tests.bench.crashes.cluster import TOPIC
 from tests.bench.degraded.cluster import YAKT, degradable_cluster, with_short_timeouts
 from tests.bench.degraded.faults import Fault
-from tests.kafka.lab.cluster import WAIT_S, ask
+from tests.kafka.lab.cluster import WAIT_S
 from tests.ops.roll.rolls import Rolls
 from yakt.controller.crashes import Outcome
 from yakt.lab.dev.own_command import yakt_command
@@ -63,7 +63,7 @@ async def remove_a_listener(cluster):
             await trio.to_thread.run_sync(admin.incremental_alter_configs([resource])[resource].result)
 
         broker.more = {**broker.more, "listeners": kept}
-        await restart(servers, broker.id)
+        await cluster.restart(broker.id)
         await servers.wait_serving(broker.id)
         await cluster.heal()
         assert await probe_port(broker.host, EXTRA_PORT) is Outcome.REFUSED, f"{broker.name} still listens"
@@ -91,12 +91,6 @@ async def reassign_with_a_throttle(cluster):
     await cluster.wait("TOPIC SHOW moved", lambda rows: all(13 in row["isr"] for row in rows))
 
 
-async def restart(servers, server_id):
-    servers.terminate(server_id)
-    await servers.process(server_id).wait_until("down")
-    servers.start(server_id)
-
-
 async def roll_to_add_a_listener(cluster):
     servers = cluster.load.servers
     for broker in servers.brokers.values():
@@ -106,7 +100,7 @@ async def roll_to_add_a_listener(cluster):
             "listeners": f"PLAINTEXT://{broker.address},EXTRA://{broker.host}:{EXTRA_PORT}",
             "advertised.listeners": "",  # The default follows `listeners`.
         }
-    in_trio = partial(trio.from_thread.run, restart, servers, trio_token=trio.lowlevel.current_trio_token())
+    in_trio = partial(trio.from_thread.run, cluster.restart, trio_token=trio.lowlevel.current_trio_token())
     with Rolls(
         cluster.directory, [*servers.brokers, *servers.nodes], "--bootstrap-server", cluster.load.bootstrap()
     ) as rolls:
@@ -117,14 +111,12 @@ async def roll_to_add_a_listener(cluster):
 async def kill_and_suspend_the_active_controller(cluster):
     servers = cluster.load.servers
     for is_killed in (True, False):
-        leader = (await ask(cluster.client, "QUORUM SHOW")).pairs["leader"]
+        leader = await cluster.active_controller()
         if is_killed:
             await servers.kill(leader)
         else:
             servers.pause(leader)
         await trio.sleep(OBSERVATION_S)
-        servers.start(leader)
-        await servers.wait_serving()
         await cluster.heal()
 
 

@@ -10,8 +10,8 @@ from tests.bench.degraded.measuring import measure
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 
-def test_a_broker_of_the_oldest_release_that_is_cut_off_is_demoted_and_writes_resume(isolated, capfd):
-    isolated(measure, with_short_timeouts(YAKT), [Fault.CUT_OFF], 1, 100)
+def test_a_broker_of_the_oldest_release_that_is_cut_off_is_demoted_by_the_next_controller(isolated, capfd):
+    isolated(measure, with_short_timeouts(YAKT), [Fault.CUT_OFF], 1, 100, 0)
     row = capfd.readouterr().out
     cells = dict(zip(COLUMNS, row.strip("| \n").split(" | "), strict=True))
     assert cells["demoted"] == "1 of 1"
