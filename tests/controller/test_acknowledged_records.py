@@ -5,12 +5,14 @@ newest records. The leader changes the ISR, and the controller decides who leads
 """
 
 import random
+import re
 
 import attrs
 import pytest
 
 from tests.controller.cluster import SETTINGS, Cluster
 from tests.controller.kafka_commands import isr_change, partition
+from tests.node.cluster import parse
 from yakt.controller.eligible_leaders import min_insync_replicas
 from yakt.controller.registrations import FEATURES
 from yakt.ids import Uuid
@@ -19,6 +21,7 @@ from yakt.metadata.entities import Entity
 from yakt.metadata.features import ELR_LEVEL, ELR_VERSION, METADATA_VERSION
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import RECOVERED, RECOVERING
+from yakt.queries import explain
 
 ALL = (1, 2, 3, 4)
 REPLICAS = ((1,), (1, 2), (2, 3), (1, 2, 3), (3, 4, 1), (4, 2, 3), ALL)
@@ -169,3 +172,27 @@ def test_a_clean_election_loses_nothing(seed: int) -> None:
     weights = [weight for weight, _ in steps]
     for _, step in chance.choices(steps, weights, k=STEPS):
         step()
+
+
+@pytest.mark.parametrize("back_first", [(), (1,), (2, 3)])
+@pytest.mark.parametrize("follows_advice", [True, False])
+def test_only_the_advised_order_keeps_what_the_last_leader_has_lost(follows_advice, back_first):
+    model = Model((1, 2, 3), 2)
+    model.shut_down(2)
+    model.write()
+    for broker_id, kept in ((3, 1), (1, 0)):
+        model.lose_power(broker_id, kept)
+        model.end_session(broker_id)
+    for broker_id in back_first:
+        model.start(broker_id)
+    if follows_advice:
+        context = explain.ExplainContext(settings=SETTINGS, sessions=None, now=0, leader="", describe_offset=str)
+        text = " ".join(explain.entity(model.cluster.image, context, parse("EXPLAIN t:0").command.subject))
+        last, *others = map(int, re.search(r"stop broker (.).*bring back brokers (.) and (.)", text).groups())
+        model.shut_down(last)
+        for broker_id in others:
+            model.start(broker_id)
+        model.do(c.ElectLeader("t", 0, to=max(others, key=model.logs.get), unclean=True))
+    for broker_id in (2, 3, 1):
+        model.start(broker_id)
+    assert model.logs[model.last.leader] == ([1] if follows_advice else [])

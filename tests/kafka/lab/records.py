@@ -12,17 +12,19 @@ RECORDS = 100
 
 
 class Records:
-    """Writes to topics of one partition with acks=all, and remembers what was acknowledged."""
+    """Writes to topics of one partition, and remembers what was acknowledged."""
 
     def __init__(self, cluster: KafkaCluster) -> None:
         self._settings = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
         self.acknowledged: dict[str, list[bytes]] = defaultdict(list)
 
-    def produce(self, *topics: str) -> None:
-        producer = confluent_kafka.Producer({**self._settings, "acks": "all", "enable.idempotence": True})
+    def produce(self, *topics: str, count: int = RECORDS, acks: str = "all") -> None:
+        producer = confluent_kafka.Producer(
+            {**self._settings, "acks": acks, "enable.idempotence": acks == "all", "batch.num.messages": RECORDS}
+        )
         refused: list[object] = []
         for topic in topics:
-            for _ in range(RECORDS):
+            for _ in range(count):
                 value = f"{topic} {len(self.acknowledged[topic])}".encode()
                 self.acknowledged[topic].append(value)
                 producer.produce(topic, value, on_delivery=lambda error, _: error is None or refused.append(error))
@@ -48,6 +50,11 @@ class Records:
                 break
         consumer.close()
         return values
+
+
+def segments_of(broker, topic: str) -> list:
+    """The paths of the log segments that a broker has of the topic's first partition."""
+    return [path for directory in broker.data for path in directory.glob(f"{topic}-0/*.log")]
 
 
 def _is_false_end(consumer, event) -> bool:

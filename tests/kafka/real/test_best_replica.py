@@ -1,5 +1,6 @@
 """Real brokers say what their replicas have, and the election that EXPLAIN advises keeps the records."""
 
+import re
 import subprocess
 from contextlib import ExitStack
 from functools import partial
@@ -8,9 +9,11 @@ import pytest
 
 from tests.kafka.lab.cluster import SESSION_MS, running_cluster
 from tests.kafka.lab.kafka_controller import KafkaController
+from tests.kafka.lab.records import Records, segments_of
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.lab.broker.wire import free_ports
-from tests.support.diverged_logs import AUTHORIZER, DivergedLogs, command_for, elect_with_yakt
+from tests.support.diverged_logs import AUTHORIZER, DivergedLogs, command_for, elect_with_yakt, explain_at
+from tests.support.polling import eventually
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -74,3 +77,43 @@ def test_the_advised_election_keeps_the_acknowledged_records(kafka_tools, tmp_pa
         cluster.kill(13)
         logs.check_permissions()
         logs.follow_advice(elect)
+
+
+@BEFORE_RELEASE
+def test_the_advised_order_keeps_the_records_that_the_last_eligible_replica_has_lost(kafka_tools, tmp_path):
+    with running_cluster([NEWEST] * 3, tmp_path, kafka_tools) as cluster:
+
+        def wait_isr(*members):
+            return cluster.wait("TOPIC SHOW orders", lambda rows: {*rows[0]["isr"]} == {*members})[0]
+
+        cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
+        cluster.ask("TOPIC CREATE orders assignment=[[11,12,13]]")
+        cluster.ask("CONFIG SET topic/orders min.insync.replicas=2")
+        records = Records(cluster)
+        records.produce("orders")
+        [segment] = segments_of(cluster.broker(11), "orders")
+        flushed = segment.read_bytes()
+        cluster.pause(12)
+        wait_isr(11, 13)
+        records.produce("orders")
+        cluster.kill(13)
+        wait_isr(11)
+        cluster.kill(11)
+        segment.write_bytes(flushed)
+        wait_isr()
+
+        text = "\n".join(row.pairs["text"] for row in cluster.ask("EXPLAIN orders:0").rows)
+        print(text)
+        *others, last = map(
+            int, re.search(r"bring back brokers (\d+) and (\d+);.*then start broker (\d+)", text).groups()
+        )
+        cluster.start(*others)
+        assert list(wait_isr()["elr"]) == [last]
+        text = eventually(
+            lambda: explain_at(cluster.broker(13).address, "orders"), lambda text: text.count("is unknown") == 1
+        )
+        print(text)
+        elect_with_yakt(str(cluster.processes.node(1).line_address), text)
+        cluster.start(last)
+        wait_isr(11, 12, 13)
+        assert records.read("orders") == records.acknowledged["orders"]

@@ -1,13 +1,14 @@
-"""Real brokers pass the config `yakt.demoted` on to the controller, and keep it in their snapshots."""
+"""Real brokers pass `yakt.demoted` on to the controller, keep it in their snapshots, and catch up before they lead."""
 
 import json
+import os
 import shutil
 
 import pytest
 
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.hanging_disk import HangingDisk, skip_unless_disks_can_hang
-from tests.kafka.lab.records import Records
+from tests.kafka.lab.records import Records, segments_of
 from tests.kafka.lab.releases import BEFORE_RELEASE, EACH_BROKER, NEWEST
 from tests.kafka.real.restoring import NODES, restore
 from tests.support.polling import eventually
@@ -42,6 +43,31 @@ def test_kafka_configs_demotes_and_promotes_a_broker(cluster, broker_id, version
     finally:
         cluster.ask(f"BROKER PROMOTE {broker_id}")
         cluster.ask(f"TOPIC DELETE {topic}")
+
+
+def test_a_follower_catches_up_before_it_replaces_a_demoted_leader_also_after_a_failover(kafka_tools, tmp_path):
+    with running_cluster([NEWEST] * 2, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+        # Each fetch brings one batch, and waits in vain for more. So the 500 batches take at least 10 s.
+        slowly = {"max.bytes": "1", "min.bytes": "1000000", "wait.max.ms": "20"}
+        for broker in map(cluster.broker, (11, 12)):
+            broker.more = {f"replica.fetch.{key}": value for key, value in slowly.items()}
+        cluster.start(11, 12)
+        records = Records(cluster)
+        cluster.ask("TOPIC CREATE orders assignment=[[12,11]]")
+        cluster.ask("CONFIG SET topic/orders min.insync.replicas=2")
+        records.produce("orders")
+        assert "acks=1" in cluster.ask("BROKER DEMOTE 11").pairs["warning"]
+        cluster.terminate(12)
+        records.produce("orders", count=50_000, acks="1")
+        cluster.start(12)
+        [row] = cluster.wait("TOPIC SHOW orders", lambda rows: len(rows[0]["isr"]) == 2)
+        assert row["leader"] == 11
+        cluster.kill(cluster.leader())
+        sizes = [sum(map(os.path.getsize, segments_of(cluster.broker(one), "orders"))) for one in (12, 11)]
+        assert sizes[0] < sizes[1], "the failover did not happen during the catch-up"
+        cluster.wait("TOPIC SHOW orders", lambda rows: rows[0]["leader"] == 12)
+        records.wait_for_leader("orders", 12)
+        assert records.read("orders") == records.acknowledged["orders"]
 
 
 @BEFORE_RELEASE
