@@ -10,8 +10,6 @@ import math
 from collections.abc import Callable, Iterable
 from typing import TypeAlias
 
-import attrs
-
 from yakt.controller import demotion, periodic_elections
 from yakt.controller.decision import DecisionContext
 from yakt.controller.handovers import HandoverPlanner
@@ -33,15 +31,6 @@ RETRY_S = 1.0
 """The pause before work that has failed is tried again."""
 
 OnFailure: TypeAlias = Callable[[str, Exception], None]
-
-
-@attrs.frozen
-class OwnOperation:
-    """Records to write as one operation and their reason. `then` is called with the offset of the last record."""
-
-    records: list[Record]
-    reason: str
-    then: Callable[[int], None] | None = None
 
 
 class BackgroundWork:
@@ -120,11 +109,7 @@ class BackgroundWork:
         """Do a piece of the first job; returns its cost."""
         context = self._context
         try:
-            cost, operation = self._continue_job(state, job)
-            if operation is not None:
-                self._write(operation.records, operation.reason)
-                if operation.then is not None:
-                    operation.then(context.next_offset - 1)
+            return self._continue_job(state, job)
         except Exception as exc:
             if context.jobs and context.jobs.first is job:
                 context.jobs.drop_first()
@@ -132,7 +117,6 @@ class BackgroundWork:
             self._retry_at = min(self._retry_at, Instant(context.now + RETRY_S))
             on_failure(f"what follows because {job.reason}", exc)
             return PIECE_PARTITIONS
-        return cost
 
     def _run_periodic(self, state: State, now: Instant, on_failure: OnFailure) -> None:
         try:
@@ -146,8 +130,8 @@ class BackgroundWork:
         else:
             self._periodic_at = self._next_periodic()
 
-    def _continue_job(self, state: State, job: PartitionJob) -> tuple[int, OwnOperation | None]:
-        """Do a piece of the job, and drop it if that was the last. Return the cost, and what is to be written."""
+    def _continue_job(self, state: State, job: PartitionJob) -> int:
+        """Do a piece of the job, and drop it if that was the last. Returns the cost."""
         broker = state.brokers.get(job.broker_id)
         is_same = broker is not None and broker.epoch == job.epoch
         if job.keys is None and job.kind in (JobKind.SHUT_DOWN, JobKind.LEAD, JobKind.DEMOTE, JobKind.KEEP_DEMOTED):
@@ -173,9 +157,9 @@ class BackgroundWork:
                     job.keys = [*reversed(state.partitions.keys_having(HAS_LOST_DIRECTORY))]
                 return self._change(state, job, lambda rows: unmark_in_sync(state, rows))
         self._context.jobs.drop_first()
-        return JOB_COST, None
+        return JOB_COST
 
-    def _fence(self, state: State, job: PartitionJob, broker: BrokerRow) -> tuple[int, OwnOperation | None]:
+    def _fence(self, state: State, job: PartitionJob, broker: BrokerRow) -> int:
         settings = self._context.settings
         if job.keys is None and not job.is_repeated and len(keys := state.partitions.keys_of(broker.id)) > LOOKUP_MAX:
             job.keys = list(keys)[::-1]
@@ -189,42 +173,36 @@ class BackgroundWork:
                 records: list[Record] = [*remove_broker(state, settings, broker.id, rows)]
                 if not broker.fenced:
                     records.append(fence_record(broker))
-                return JOB_COST + len(rows), OwnOperation(records, job.reason)
+                self._write(records, job.reason)
+                return JOB_COST + len(rows)
             job.keys = [row.key for row in reversed(rows)]
         rows = [row for row in _take(state, job.keys) if broker.id in row.isr]
         if not job.keys:
             job.keys, job.is_repeated = None, True
-        moved: list[Record] = [*remove_broker(state, settings, broker.id, rows)]
-        return PIECE_PARTITIONS, OwnOperation(moved, job.reason)
+        self._write([*remove_broker(state, settings, broker.id, rows)], job.reason)
+        return PIECE_PARTITIONS
 
-    def _shut_down(self, state: State, job: PartitionJob, broker: BrokerRow) -> tuple[int, OwnOperation | None]:
-        assert job.keys is not None
-        rows = [row for row in _take(state, job.keys) if broker.id in row.isr]
-        moved: list[Record] = [*remove_broker(state, self._context.settings, broker.id, rows)]
-        if job.keys:
-            return PIECE_PARTITIONS, OwnOperation(moved, job.reason)
-        self._context.jobs.drop_first()
+    def _shut_down(self, state: State, job: PartitionJob, broker: BrokerRow) -> int:
+        def leave_isrs(rows: list[PartitionRow]) -> Iterable[Record]:
+            in_sync = (row for row in rows if broker.id in row.isr)
+            return remove_broker(state, self._context.settings, broker.id, in_sync)
 
-        def set_shutdown_offset(last_offset: int) -> None:
-            session = self._context.sessions.get(broker.id, broker.epoch)
-            if session is not None:
-                session.shutdown_offset = last_offset
-
-        return PIECE_PARTITIONS, OwnOperation(moved, job.reason, set_shutdown_offset)
+        cost = self._change(state, job, leave_isrs)
+        if not job.keys and (session := self._context.sessions.get(broker.id, broker.epoch)) is not None:
+            session.shutdown_offset = self._context.next_offset - 1
+        return cost
 
     def _lead(self, state: State, rows: list[PartitionRow], broker_id: int | None) -> Iterable[Record]:
         offline = (row for row in rows if row.leader == NO_LEADER and broker_id in (None, *row.replicas))
         return lead_leaderless(state, self._context.settings, offline)
 
-    def _change(
-        self, state: State, job: PartitionJob, decide: Callable[[list[PartitionRow]], Iterable[Record]]
-    ) -> tuple[int, OwnOperation | None]:
+    def _change(self, state: State, job: PartitionJob, decide: Callable[[list[PartitionRow]], Iterable[Record]]) -> int:
         """Do a piece of a job that looks at each of its partitions once."""
         assert job.keys is not None
-        rows = _take(state, job.keys)
+        self._write([*decide(_take(state, job.keys))], job.reason)
         if not job.keys:
             self._context.jobs.drop_first()
-        return PIECE_PARTITIONS, OwnOperation([*decide(rows)], job.reason)
+        return PIECE_PARTITIONS
 
 
 def _take(state: State, keys: list[PartitionKey]) -> list[PartitionRow]:
