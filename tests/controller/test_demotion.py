@@ -171,8 +171,9 @@ def test_at_min_isr_only_a_demoted_leader_waits_for_a_catch_up(is_demoted):
 @pytest.mark.parametrize("line", WAYS)
 def test_the_operator_is_told_to_wait_for_a_catch_up_but_need_not(line):
     fleet = rejoining()
-    assert "50 s to catch up" in fleet.explain("broker/0")
-    assert "BROKER DEMOTE" not in fleet.explain("broker/0")
+    for text in map(fleet.explain, ("broker/0", "t:1")):
+        assert "50 s to catch up" in text
+        assert not any(command in text for command in ("BROKER DEMOTE", "PARTITION LEADER"))
     fleet.do(line)
     fleet.wait(0.1)
     assert fleet.leaders[1] == 1

@@ -102,9 +102,7 @@ class AutoDemoter:
 
     def note_demotion(self, broker_id: int, now: Instant) -> None:
         """The config that demotes a broker was written: move its leaderships."""
-        if not any(
-            job.kind is JobKind.DEMOTE and job.broker_id == broker_id and job.keys is None for job in self._jobs
-        ):
+        if (JobKind.DEMOTE, broker_id, None) not in ((job.kind, job.broker_id, job.keys) for job in self._jobs):
             self._jobs.add(JobKind.DEMOTE, broker_id)
         if demotion_of(self._state, broker_id) is Demotion.AUTOMATIC:
             self._last_sign_at[broker_id] = self._sessions.clock(now)
@@ -184,9 +182,8 @@ class AutoDemoter:
 
     def _note_suspects(self, clock: float) -> None:
         active = self.detector.evidence
-        self._suspected_at = {
-            one: at for one, at in self._suspected_at.items() if one in active and clock - at < QUIET_S
-        }
+        recent = {one: at for one, at in self._suspected_at.items() if clock - at < QUIET_S}
+        self._suspected_at = {one: at for one, at in recent.items() if one in active}
         for broker_id, known in active.items():
             signs = known.signs_with(Status.SUSPECT, Status.SHOWN)
             if known.replicating.status is Status.SUSPECT:
@@ -234,9 +231,8 @@ class AutoDemoter:
         """A pass reads all partitions of its broker, so it is left out if the counts or its inputs show no need."""
         table = self._state.image.partition_table
         busy = {job.broker_id for job in self._jobs}
-        self.last_pass = {
-            one: self.last_pass.get(one) for one in self.detector.evidence if is_demoted(self._state, one)
-        }
+        demoted = (one for one in self.detector.evidence if is_demoted(self._state, one))
+        self.last_pass = {one: self.last_pass.get(one) for one in demoted}
         for broker_id in sorted(self.last_pass.keys() - busy):
             is_in_isrs = table.count_of(broker_id) > table.counts.out_of_sync[broker_id]
             must_leave = is_in_isrs and self.must_leave_isrs(broker_id, now)

@@ -25,7 +25,7 @@ class CatchUps:
         self._state = state
         self._default_min_isr = default_min_isr
         self._clock = sessions.clock
-        self._unknown_until = now + CATCH_UP_S if len(state.topics) else now
+        self._unknown_until = now + CATCH_UP_S if state.topics.all_keys() else now
         self._ends: dict[tuple[Uuid, int, int], float] = {}
         """By topic, partition and leader, when the catch-up is over; the earliest first."""
 

@@ -2,7 +2,7 @@
 
 While a partition has fewer replicas in sync than min.insync.replicas, producers with acks=all are refused. A
 replica that leaves the ISR then lacks nothing that was acknowledged. The replica becomes eligible: once the ISR is
-empty, it can lead without data loss. It stops being eligible when the ISR is large enough for writes to go on
+empty, it can lead in a clean election. It stops being eligible when the ISR is large enough for writes to go on
 without it, or when its broker fails in a way that may have cost it records.
 """
 

@@ -109,6 +109,14 @@ def _demoting(state: MetadataImage, broker_id: int) -> Suggestion:
     )
 
 
+def waiting_for_catch_up(broker_id: int) -> Finding:
+    """Why a demoted broker that works still leads where another replica is in sync."""
+    return Finding(
+        f"The controller moves a leadership of the demoted broker {broker_id} once the followers have had "
+        f"{CATCH_UP_S:.0f} s to catch up. Wait for that, because an earlier election can lose records with acks=1."
+    )
+
+
 def _remedy(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
     """How to take one partition from its degraded leader."""
     if PartitionChangeBuilder(state).depose(row) is not None:
@@ -136,10 +144,7 @@ def _leaderships(state: MetadataImage, context: ExplainContext, broker_id: int) 
     staying = [row for row in led if builder.depose(row) is None]
     if len(staying) < len(led):
         if is_demoted(state, broker_id) and signs_of(state, broker_id) is None and context.takes_writes:
-            yield Finding(
-                f"The controller moves its leaderships once their followers have had {CATCH_UP_S:.0f} s to catch up. "
-                "Wait for that, because an earlier election can lose records with acks=1."
-            )
+            yield waiting_for_catch_up(broker_id)
         else:
             yield _demoting(state, broker_id)
     if staying:

@@ -154,6 +154,10 @@ def _leadership(state: MetadataImage, context: ExplainContext, row: PartitionRow
     if preferred not in row.isr or preferred in row.removing or not is_available(state, row, preferred):
         yield Finding(f"Broker {preferred} is the preferred leader. It can lead again once it is alive and in sync.")
         return
+    if context.takes_writes and is_demoted(state, row.leader):
+        if context.sees_brokers and signs_of(state, row.leader) is None:
+            yield degraded.waiting_for_catch_up(row.leader)
+        return
     interval_s = context.settings.preferred_election_interval_s
     when = "To let it lead again:"
     if interval_s < float("inf"):
