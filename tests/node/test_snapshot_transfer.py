@@ -50,6 +50,17 @@ def fill_and_trim(cluster: Cluster, leader: Node) -> OffsetAndEpoch:
     return newest
 
 
+def test_a_former_leader_keeps_its_history_if_its_successor_has_taken_a_first_snapshot():
+    cluster = Cluster()
+    former = cluster.elect()
+    cluster.kill(former)
+    snapshot_id = take_snapshot(cluster.elect())
+    former.boot()
+    cluster.run(2)
+    assert former.driver.loader.end_offset >= snapshot_id.offset
+    assert former.store.start_offset == 0
+
+
 def test_a_follower_that_was_away_loads_the_snapshot_of_a_trimmed_log() -> None:
     cluster = Cluster(limits=SMALL_LOG)
     leader = cluster.elect()

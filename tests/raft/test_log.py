@@ -72,6 +72,15 @@ def test_mismatch_between_the_epochs_of_a_log_after_a_snapshot() -> None:
     assert log.find_mismatch(Offset(7), Epoch(3)) == Diverges(point(5, 2)), "the snapshot is the common part"
 
 
+@pytest.mark.parametrize("start", [0, 1])
+@pytest.mark.parametrize("snapshot", [point(3, 1), point(5, 3), point(7, 3), point(9, 6)])
+def test_a_snapshot_within_the_log_changes_nothing_for_a_follower_that_the_log_reaches(start, snapshot):
+    log = make((1, 3 - start), (3, 4), (6, 2), snapshots=(snapshot,), start=start)
+    for offset in range(start + 1, 11):
+        for epoch in range(1, 8):
+            assert log.find_mismatch(offset, epoch) == LOG.find_mismatch(offset, epoch)
+
+
 def test_an_empty_follower_gets_the_newest_snapshot_even_if_the_log_starts_at_0() -> None:
     log = make((1, 5), snapshots=(point(3, 1), point(4, 1)))
     assert log.find_mismatch(Offset(0), Epoch(0)) == NeedsSnapshot(point(4, 1))

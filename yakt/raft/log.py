@@ -198,7 +198,9 @@ class RaftLog:
         """Why a log with this end is not a prefix of this one; None if it is one.
 
         The rules are those of Kafka's ReplicatedLog.validateOffsetAndEpoch. Like Kafka's leaders, this also sends the
-        newest snapshot to a follower with an empty log, even if the log still starts at 0: that is faster.
+        newest snapshot to a follower with an empty log, even if the log still starts at 0: that is faster. Unlike them,
+        it continues a log whose last epoch is before that of the oldest snapshot, if this log reaches back so far. A
+        snapshot would cost that follower its history.
         """
         if mark and (self.marks.get(last_fetched_epoch) or mark) != mark:
             # The two epochs share only their number, so this log has none of the follower's records of that epoch.
@@ -219,7 +221,7 @@ class RaftLog:
             and (
                 fetch_offset < self.start_offset
                 or (fetch_offset == self.start_offset and last_fetched_epoch != oldest.epoch)
-                or last_fetched_epoch < oldest.epoch
+                or last_fetched_epoch < min([oldest.epoch, *self._epochs[:1]])
             )
         ):
             return NeedsSnapshot(newest)

@@ -792,6 +792,12 @@ MUTANTS = (
         shape={**QUIET, "nodes": 3, "core_only": False},
         mode="full",
     ),
+    Mutant(
+        name="M81-a-snapshot-of-a-later-epoch-replaces-a-log-that-could-be-continued",
+        edits=(("yakt/raft/log.py", "min([oldest.epoch, *self._epochs[:1]])", "oldest.epoch"),),
+        checks=frozenset({"S27"}),
+        first=17,
+    ),
 )
 
 

@@ -25,6 +25,7 @@
 - S24 ChangeConfirmed: no change of the voters rests on a disk that was lost before the change was asked for.
 - S25 CountersJump: a restored or recovered cluster uses no offset and no epoch again.
 - S26 NoMinorityFounds: where the files were kept as the manual says, no minority with empty disks founds a cluster.
+- S27 NoNeedlessSnapshot: no node downloads a snapshot while the leader could continue its log.
 
 S16 and S17 are in `yakt.lab.sim.client_history`, S23 and S26 in `yakt.lab.sim.node`, S25 in `yakt.lab.sim.repairs`, and
 the liveness properties in `yakt.lab.sim.liveness` and `yakt.lab.sim.trials`. `yakt.lab.sim.node` checks one of these
@@ -53,7 +54,7 @@ from yakt.lab.sim.message_checks import CheckedNode, MessageChecks
 from yakt.lab.sim.rollbacks import Rollbacks
 from yakt.lab.sim.state_machine import WriteId
 from yakt.raft.events import Source
-from yakt.raft.messages import FetchRequest, Message
+from yakt.raft.messages import FetchRequest, FetchSnapshotRequest, Message
 
 SAME_EPOCH = frozenset(
     {
@@ -280,12 +281,12 @@ class Checker:
 
     def sent(self, node: CheckedNode, to: Source, message: Message, correlation: int) -> None:
         """A node sends a message."""
-        if (
-            type(message) is FetchRequest
-            and isinstance(to, int)
-            and self._last_seen.get(to) == ("leader", message.epoch)
-        ):
-            self.rolled_back.fetched(node.key, message.epoch)
+        if isinstance(to, int) and self._last_seen.get(to) == ("leader", message.epoch):
+            leader = self.nodes.get(to)
+            if type(message) is FetchRequest:
+                self.rolled_back.fetched(node.key, message.epoch)
+            elif type(message) is FetchSnapshotRequest and leader and leader.disk.can_continue(node.disk):
+                raise ViolationError("S27 NoNeedlessSnapshot", f"node {to} could continue the log of node {node.id}")
         self._messages.sent(node, to, message, correlation)
 
     # --- the log

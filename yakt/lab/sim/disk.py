@@ -153,6 +153,11 @@ class SimulatedDisk:
             return self.hashes[index]
         return None
 
+    def can_continue(self, other: "SimulatedDisk") -> bool:
+        """Whether the two logs begin with the same records, and this log still has everything after those."""
+        offset = max(self.start_offset, other.start_offset) or min(other.ends, default=0)
+        return offset > 0 and self.hash_at(offset) is not None and self.hash_at(offset) == other.hash_at(offset)
+
     def epoch_at(self, end_offset: int) -> Epoch:
         """The epoch of the record before `end_offset`."""
         if end_offset == self.start_offset:
