@@ -134,6 +134,13 @@ class Node:
             if other is not self:
                 self.cluster.link(self, other)
 
+    def spoil_disk(self, fault: str) -> None:
+        """Make the disk "full" or "hanging". The node keeps all records that it has."""
+        if fault == "full":
+            self.driver.take(events.RoomChanged(False))
+        else:
+            self.held.append(self.driver.begin_probe())
+
     def draw(self) -> float:
         """A number in [0, 1), from which the node's election timeouts are computed."""
         chance, eager = self.cluster.random.random(), self.cluster.eager

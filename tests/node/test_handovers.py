@@ -90,6 +90,20 @@ def test_a_new_leader_that_no_broker_reaches_hands_over_and_is_named_until_one_d
     assert codes(cluster) == []
 
 
+@pytest.mark.parametrize("fault", ["full", "hanging"])
+def test_a_leader_does_not_hand_over_to_a_voter_with_a_bad_disk(fault):
+    cluster = started()
+    cluster.nodes[2].spoil_disk(fault)
+    assert run(cluster, SESSION_S + 5, BROKERS, unreachable={1}) == ([1, 3], set())
+
+
+def test_a_leader_stays_if_all_other_voters_have_full_disks():
+    cluster = started()
+    for node_id in (2, 3):
+        cluster.nodes[node_id].spoil_disk("full")
+    assert run(cluster, SESSION_S + 5) == ([1], {11, 12})
+
+
 def test_a_leader_that_is_cut_off_later_hands_over_until_the_reachable_voter_leads():
     cluster = started(5)
     run(cluster, 4, BROKERS)

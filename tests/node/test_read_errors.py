@@ -133,6 +133,17 @@ async def test_the_stuck_follower_is_not_chosen_even_before_it_counts_as_lagging
     assert cluster.elect().id == 3
 
 
+@pytest.mark.parametrize("fault", ["full", "hanging"])
+async def test_a_leader_that_cannot_read_its_log_does_not_resign_for_a_voter_with_a_bad_disk(fault):
+    cluster, (leader, other) = await with_lagging_follower()
+    other.node.spoil_disk(fault)
+    leader.fail(errno.ESTALE, "read", suffix=FIRST_SEGMENT)
+    epoch = leader.node.driver.core.epoch
+    async with scrubbing(leader) as run:
+        await run(6)
+    assert (cluster.elect().id, leader.node.driver.core.epoch) == (1, epoch)
+
+
 async def test_another_voter_is_asked_if_a_handover_fails(monkeypatch):
     cluster, (leader, *_) = await with_lagging_follower(4)
     leader.fail(errno.ESTALE, "read", suffix=FIRST_SEGMENT)

@@ -14,10 +14,9 @@ from yakt.raft.roles import Leader, LeadershipTransfer
 
 def begin(quorum: Quorum, effects: Effects, leader: Leader, to: NodeId | None) -> None:
     """Start a transfer, which replaces an earlier one. Does nothing if `to` is not another voter."""
-    followers = leader.followers
     if to is None:
-        to = max(followers, key=lambda voter: (followers[voter].end_offset, -voter), default=None)
-    if to is None or to not in followers:
+        to = next(iter(quorum.rank_successors(leader)), None)
+    if to is None or to not in leader.followers:
         return
     timeout = quorum.config.fetch_timeout
     leader.transfer = LeadershipTransfer(to, Instant(effects.now + timeout), Instant(effects.now + timeout / 2))

@@ -11,6 +11,7 @@ from yakt.batch import ControlRecord, Endpoint, LeaderChange, RecordBatch
 from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey
 from yakt.raft.effects import Commit, Effects
 from yakt.raft.log import RaftLog
+from yakt.raft.messages import FetcherState
 from yakt.raft.pace import Pace
 from yakt.raft.roles import DamagedDownload, Follower, Leader, LeaderContact, Role, SnapshotDownload
 from yakt.raft.trust.rules import SIDELINED
@@ -328,6 +329,16 @@ class Quorum:
         ]
         ends.sort(reverse=True)
         return ends[len(ends) // 2]
+
+    def rank_successors(self, leader: Leader) -> list[NodeId]:
+        """The other voters, best successor first: those that are able to lead, and then by the length of their logs."""
+
+        def rank(voter: NodeId) -> tuple[bool, int, NodeId]:
+            progress = leader.followers[voter]
+            has_bad_disk = progress.lacks_room or progress.state is FetcherState.DISK_HANGS
+            return has_bad_disk or voter in self.unreachable, -progress.end_offset, voter
+
+        return sorted(leader.followers, key=rank)
 
     def current_high_watermark(self, leader: Leader) -> Offset | None:
         """The high watermark, or None while the leader has not committed a record of its own epoch.

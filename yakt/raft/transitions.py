@@ -184,11 +184,10 @@ def become_follower(quorum: Quorum, effects: Effects, epoch: Epoch, leader_id: N
 
 
 def become_resigned(quorum: Quorum, effects: Effects, first: NodeId | None = None) -> None:
-    """Stop leading. The preferred successors are `first`, then the voters in the order of their end offsets."""
+    """Stop leading, and ask `first` to stand for election before the other voters."""
     leader = quorum.role
     assert isinstance(leader, Leader)
-    followers = leader.followers
-    successors = sorted(followers, key=lambda voter: (voter != first, -followers[voter].end_offset, voter))
+    successors = sorted(quorum.rank_successors(leader), key=lambda voter: voter != first)
     _enter(quorum, effects, _resigned(quorum, effects, tuple(successors)), quorum.election)
 
 
