@@ -1,7 +1,7 @@
 """When a damaged node waits, gives up history or exits. The disks and the connections to its peers are simulated."""
 
 import errno
-import math
+from types import SimpleNamespace
 
 import attrs
 import pytest
@@ -13,6 +13,7 @@ from tests.storage.directories import CLUSTER, read_all
 from tests.support.cluster import HANGS_S
 from yakt.errors import StorageError
 from yakt.lab.dev.configs import dev_configs
+from yakt.peer import repair_links
 from yakt.repair import exchange
 from yakt.repair.sources import StoreSource
 from yakt.server import repairing
@@ -32,10 +33,21 @@ class Start:
         self.disk = Node(1, LOG).write(snapshots=(9,)).disk
         self.disk.flip_batch(LOG[2])
         self._results = None
+        self.now = 100.0
+        """The time by which the node measures the absence of its peers."""
 
-    def add_peer(self, node_id, **options):
-        address = str(self.config.cluster.voters[node_id - 1].address)
-        self.ports.listen(address, Node(node_id, LOG).write().start(), **options)
+    def address(self, node_id):
+        return str(self.config.cluster.voters[node_id - 1].address)
+
+    def add_peer(self, node_id, *, has_history=True, **options):
+        peer = Node(node_id, LOG).write(snapshots=() if has_history else (5,))
+        if not has_history:
+            peer.disk.flip_batch(LOG[2])
+        self.ports.listen(self.address(node_id), peer.start(), **options)
+
+    async def result_after(self, seconds):
+        self.now += seconds
+        return await self.result()
 
     async def _run(self):
         try:
@@ -66,7 +78,7 @@ def start(nursery, tmp_path, monkeypatch):
     monkeypatch.setattr(repairing, "OsFiles", lambda _: made.disk)
     monkeypatch.setattr(repairing, "dial_text", made.ports.dial_text)
     monkeypatch.setattr(repairing, "handle_signals", ignore_signals)
-    monkeypatch.setattr(repairing, "PATIENCE_S", math.inf)
+    monkeypatch.setattr(repairing, "trio", SimpleNamespace(**vars(trio) | {"current_time": lambda: made.now}))
     monkeypatch.setattr(repairing, "REMIND_S", 0.002)
     return made
 
@@ -80,10 +92,54 @@ async def test_a_node_waits_for_the_last_peer_that_may_have_its_history_and_keep
     assert (read_all(store), store.damage.repairs) == (LOG, 1)
 
 
-async def test_history_is_given_up_when_the_peers_stay_absent(start, monkeypatch):
+async def test_history_is_given_up_when_the_peers_stay_absent_for_five_seconds(start):
+    assert await start.result() == await start.result_after(4.5) == "waits"
+    assert read_all(await start.result_after(0.5)) == LOG[9:]
+
+
+async def test_a_peer_that_has_only_a_snapshot_does_not_end_the_wait_for_one_with_the_history(start):
+    start.add_peer(2, has_history=False)
+    assert await start.result() == await start.result_after(4.5) == "waits"
+    start.add_peer(3)
+    assert read_all(await start.result()) == LOG
+
+
+async def test_no_peer_is_awaited_if_all_have_answered_without_the_history(start):
+    for node_id in (2, 3):
+        start.add_peer(node_id, has_history=False)
+    assert read_all(await start.result()) == LOG[5:]
+
+
+async def test_each_peer_is_awaited_from_its_own_last_answer(start):
     assert await start.result() == "waits"
-    monkeypatch.setattr(repairing, "PATIENCE_S", repairing.REMIND_S)
-    assert read_all(await start.result()) == LOG[9:]
+    start.add_peer(2, has_history=False)
+    assert await start.result_after(4) == "waits"
+    del start.ports[start.address(2)]
+    assert await start.result() == await start.result_after(4) == "waits"
+    start.add_peer(2)
+    assert read_all(await start.result()) == LOG
+
+
+@pytest.mark.parametrize(
+    ("owner", "step", "error"),
+    [
+        (repair_links, "reach", trio.TooSlowError),
+        (repair_links, "reach", trio.BrokenResourceError),
+        (repair_links.RepairClient, "offer", repair_links.SourceLostError),
+        (repair_links.RepairClient, "batches", repair_links.SourceLostError),
+    ],
+)
+async def test_a_peer_whose_connection_fails_at_any_step_is_awaited(start, monkeypatch, owner, step, error):
+    def fail(*_):
+        start.ports.dialled.append("in vain")
+        raise error("injected")
+
+    for node_id in (2, 3):
+        start.add_peer(node_id)
+    with monkeypatch.context() as patched:
+        patched.setattr(owner, step, fail)
+        assert await start.result() == "waits"
+    assert read_all(await start.result()) == LOG
 
 
 @pytest.mark.parametrize("lacks", ["room", "a batch"])
