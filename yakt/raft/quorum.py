@@ -235,7 +235,9 @@ class Quorum:
         return self.voters.majority > self.voters.includes_me
 
     def disk_hangs(self, now: Instant) -> bool:
-        """Whether a sync has been running for much longer than it should."""
+        """Whether a sync has been running for much longer than it should, or has made this node resign."""
+        if self.gave_way_in == self.epoch:
+            return self.pace.sync_since <= now
         return now - self.pace.sync_since >= self.config.check_quorum_timeout + self.pace.slack
 
     def next_correlation(self) -> int:
