@@ -1,12 +1,16 @@
 """Runs `yakt serve CONFIGURATION` on a machine with faults, which files beside the configuration switch on and off.
 
 node1.sync       each sync takes so many seconds; "hang": it lasts until the file says something else
-node1.link       what the node reads from its peers arrives at so many bytes a second
+node1.write      "hang": each write to a file lasts until this file says something else; "full": it fails with ENOSPC
+node1.link       what the node reads from its peers arrives at so many bytes a second; "cut": nothing arrives
+node1.loss       this share of the node's messages to its peers is lost
 node1.lookup     looking up a name takes so many seconds
 node1.free       so many bytes of its file system of 6 MB are free
 """
 
+import errno
 import os
+import random
 import shutil
 import socket
 import sys
@@ -48,13 +52,25 @@ def serve(config_path: Path) -> int:
 
         return run
 
+    def write(*arguments, real=os.pwritev):
+        while (state := fault("write")) == "hang":
+            time.sleep(0.01)
+        if state == "full":
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        return real(*arguments)
+
+    def send(*arguments, real=connection.PeerConnection._put):
+        return random.random() < float(fault("loss")) or real(*arguments)
+
     def receiver(stream, fast=connection.receiver):
         receive, rest = fast(stream), bytearray()
 
         async def limited():
             if not rest:
                 rest.extend(await receive())
-            rate = float(fault("link"))
+            while (link := fault("link")) == "cut":  # noqa: ASYNC110 (another process changes the file)
+                await trio.sleep(0.05)
+            rate = float(link)
             data = bytes(rest[:4096] if rate else rest)
             del rest[: len(data)]
             await trio.sleep(len(data) / rate if rate else 0)
@@ -72,6 +88,7 @@ def serve(config_path: Path) -> int:
 
     os.fsync, os.fdatasync = slowly(os.fsync), slowly(os.fdatasync)
     connection.receiver, socket.getaddrinfo, shutil.disk_usage = receiver, look_up, disk_usage
+    os.pwritev, connection.PeerConnection._put = write, send
     return main(["serve", str(config_path)])
 
 

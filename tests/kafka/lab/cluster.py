@@ -20,7 +20,7 @@ from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import Config
 from yakt.errors import RefusedError
 from yakt.lab.dev.brokers import BrokerProcess
-from yakt.lab.dev.cluster import Cluster, open_cluster
+from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.releases import Release
 from yakt.line.declarations import COMMANDS
@@ -227,6 +227,7 @@ def running_cluster(
     configure: Callable[[Config], Config] = lambda config: config,
     *,
     has_brokers_up: bool = True,
+    command: Callable[[Path], list[str]] = serve_command,
 ) -> Iterator[KafkaCluster]:
     """Start three nodes and a broker of each version, and stop them at the end.
 
@@ -243,7 +244,7 @@ def running_cluster(
 
     async def run() -> None:
         configs = tuple(map(prepare, dev_configs(directory, nodes=3, base_port=0)))
-        async with open_cluster(configs, directory, told.append) as cluster:
+        async with open_cluster(configs, directory, told.append, command=command) as cluster:
             _, ports = for_brokers(configs, len(releases))
             for (broker_id, port), release in zip(ports.items(), releases, strict=True):
                 cluster.add_broker(
