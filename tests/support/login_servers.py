@@ -3,7 +3,10 @@
 import base64
 import json
 import os
+import re
+import select
 import shutil
+import socket
 import ssl
 import subprocess
 import threading
@@ -28,7 +31,9 @@ def _base64(data):
 
 
 class TokenServer(ThreadingHTTPServer):
-    """Issues JWTs to the client alice. The scope becomes the audience. `response` replaces all responses."""
+    """Issues JWTs to the client alice. The scope becomes the audience. `response` replaces all responses, and
+    `next_responses` the next few. The server is also a proxy, which tunnels to ports of this machine.
+    """
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), _TokenHandler)
@@ -40,7 +45,10 @@ class TokenServer(ThreadingHTTPServer):
         self.may_answer.set()
         self.lifetime_s = 600
         self.response = None
+        self.next_responses = []
         self.requests = []
+        self.forms = []
+        self.tunnels = []
 
     @property
     def url(self):
@@ -63,14 +71,24 @@ class _TokenHandler(BaseHTTPRequestHandler):
         form = parse_qs(self.rfile.read(int(self.headers["Content-Length"])).decode())
         credentials = base64.b64decode(self.headers["Authorization"].split()[1]).decode()
         server.requests.append(credentials)
+        server.forms.append(form)
         server.may_answer.wait()
         status = 401
         body = {"error": "invalid_client", "error_description": f"{credentials} is unknown"}
         if credentials == f"alice:{SECRET}" and form["grant_type"] == ["client_credentials"]:
             status = 200
             body = {"access_token": server.token(form["scope"][0])}
+        response = server.next_responses.pop(0) if server.next_responses else server.response
         with suppress(OSError):
-            self.wfile.write(server.response or f"HTTP/1.0 {status} -\r\n\r\n{json.dumps(body)}".encode())
+            self.wfile.write(response or f"HTTP/1.0 {status} -\r\n\r\n{json.dumps(body)}".encode())
+
+    def do_CONNECT(self):
+        self.server.tunnels.append(f"{self.path}\n{self.headers}")
+        self.wfile.write(b"HTTP/1.0 200 -\r\n\r\n")
+        with socket.create_connection(("127.0.0.1", self.path.rpartition(":")[2])) as far, suppress(OSError):
+            other = {far: self.connection, self.connection: far}
+            while data := (ready := select.select(other, [], [])[0][0]).recv(65536):
+                other[ready].sendall(data)
 
 
 @contextmanager
@@ -151,3 +169,28 @@ def make_stores(directory, certs):
     subprocess.run(f"{export} -name alice -out alice.p12 -passout pass:{SECRET}".split(), cwd=directory, check=True)
     target = "-destkeystore alice.jks -deststoretype JKS -destkeypass hunter2key"
     keytool(directory, f"-importkeystore -srckeystore alice.p12 -srcalias alice {target}")
+
+
+def make_server_stores(root, host):
+    """Write JKS stores as in Kafka's manual, and return their properties. The CA's entry precedes that of the key,
+    which has a password of its own, and a certificate from an intermediate CA.
+    """
+    issued = root.authority("intermediate").issue(host)
+    export = f"openssl pkcs12 -export -in {issued.chain} -inkey {issued.key} -name localhost -out server.p12"
+    subprocess.run([*export.split(), "-passout", f"pass:{SECRET}"], check=True)
+    keytool(".", f"-importcert -alias CARoot -file {root.pem} -keystore trust.jks -storetype JKS")
+    shutil.copy("trust.jks", "server.jks")
+    keytool(".", "-importkeystore -srckeystore server.p12 -destkeystore server.jks -destkeypass hunter2key")
+    return {
+        "ssl.keystore.location": os.path.abspath("server.jks"),
+        "ssl.keystore.password": SECRET,
+        "ssl.key.password": "hunter2key",
+        "ssl.truststore.location": os.path.abspath("trust.jks"),
+        "ssl.truststore.password": SECRET,
+    }
+
+
+def convert_stores(instructions):
+    """Run the commands that `example-config` has printed for those stores, and type their passwords."""
+    for command in re.findall("nodes read PEM files: (.*)", instructions):
+        subprocess.run(command, shell=True, check=True, text=True, input=f"{SECRET}\nhunter2key\n")

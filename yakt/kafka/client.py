@@ -68,6 +68,8 @@ class SaslUser:
     password: str = attrs.field(repr=False)
     source: str = attrs.field(default="sasl.jaas.config of --command-config", eq=False)
     """Where the name and the password are written."""
+    is_token: bool = False
+    """Whether the name and the password are the id and the HMAC of a delegation token (KIP-48)."""
 
     def __str__(self) -> str:
         return printable(self.name)
@@ -86,6 +88,8 @@ class SaslUser:
             await exchange(f"\0{self.name}\0{self.password}".encode())
             return
         first = scram_client.first_message(self.name, secrets.token_hex(16))
+        if self.is_token:
+            first += b",tokenauth=true"
         challenge = await exchange(first)
         try:
             proof, expected = scram_client.final_messages(self.mechanism, self.password, first, challenge)

@@ -20,7 +20,8 @@ def first_message(user: str, nonce: str) -> bytes:
 def final_messages(mechanism: str, password: str, first: bytes, challenge: bytes) -> tuple[bytes, bytes]:
     """The client's proof, and the answer of a server that knows the user. Raises ValueError for a bad challenge."""
     found = _CHALLENGE.fullmatch(challenge)
-    if found is None or not found[1].startswith(first.rpartition(b",r=")[2]):
+    nonce = first.rpartition(b",r=")[2].partition(b",")[0]
+    if found is None or not found[1].startswith(nonce):
         raise ValueError("its challenge does not belong to this login")
     if not ITERATIONS_MIN <= int(found[3]) <= ITERATIONS_MAX:
         raise ValueError(f"it asks for {int(found[3])} iterations, not {ITERATIONS_MIN} to {ITERATIONS_MAX}")

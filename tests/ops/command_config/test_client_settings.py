@@ -1,6 +1,7 @@
 """The properties file of --command-config."""
 
 import shutil
+import ssl
 import subprocess
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import pytest
 from yakt import cli
 from yakt.errors import YaktError
 from yakt.kafka.client import SaslUser
+from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
 from yakt.ops.command_config.client_settings import load_client_settings
 
 
@@ -203,3 +205,60 @@ def test_utf_8_in_a_file_for_java_is_read_as_java_reads_it_with_a_warning(capsys
 def test_a_likely_mistake_gets_a_warning(text, words, capsys):
     load_client_settings(written(text))
     assert words in capsys.readouterr().err
+
+
+OAUTH = (
+    "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=http://127.0.0.1:0\n"
+    "sasl.jaas.config=a.Module required clientId=alice clientSecret=hunter2;\n"
+)
+
+
+def test_every_login_property_of_kafka_is_named_in_a_warning_or_in_the_manual(capsys):
+    keys = [key for key in (*STATIC_KEYS, *DYNAMIC_KEYS) if key.startswith(("ssl.", "sasl.")) and "store." not in key]
+    load_client_settings(written("".join(f"{key}=1\n" for key in keys) + OAUTH))
+    warning = capsys.readouterr().err
+    manual = (Path(__file__).parents[3] / "docs/beside-kafka.md").read_text()
+    assert [key for key in keys if key not in warning and key.removesuffix("secret") not in manual] == []
+
+
+@pytest.mark.parametrize(
+    ("text", "java", "named"),
+    [
+        (OAUTH + "ssl.crl.location=hunter2", "", "ssl.crl.location"),
+        (OAUTH + "sasl.login.callback.handler.class=my.Handler", "", "sasl.login.callback.handler.class"),
+        (OAUTH.replace(";", " oauth.audience=hunter2;"), "", "oauth.audience"),
+        (OAUTH + "ssl.key.location=alone", "", "ssl.key.location"),
+        (OAUTH + "ssl.certificate.pem=alone", "", "has no private key"),
+        (login("pw") + "ssl.ca.location=ca.pem", "", "ssl.ca.location"),
+        (login("pw") + "sasl.password=hunter2", "", "sasl.password"),
+        (login("pw").replace(";", " tokenauth=true;"), "", "tokenauth"),
+        (OAUTH, "https.proxyHost", "export https_proxy="),
+        (OAUTH, "socksProxyHost", "-DsocksProxyHost"),
+        (OAUTH, "javax.net.ssl.keyStore", "set ssl.keystore.location"),
+        (OAUTH, "javax.net.ssl.trustStore", "name a file that exists"),
+        (OAUTH, "jdk.tls.client.protocols", "ssl.enabled.protocols"),
+        (OAUTH, "org.apache.kafka.sasl.oauthbearer.allowed.urls", "not in that list"),
+    ],
+)
+def test_an_ignored_option_is_named_without_its_value(text, java, named, capsys, monkeypatch):
+    monkeypatch.setenv("KAFKA_OPTS", f"-D{java}=hunter2")
+    load_client_settings(written(text))
+    [warning] = capsys.readouterr().err.splitlines()
+    assert named in warning
+    assert "hunter2" not in warning
+
+
+def test_the_truststore_of_kafka_opts_is_the_default_only_in_a_file_for_java(certs, monkeypatch):
+    def trusted(more):
+        return load_client_settings(written(f"security.protocol=SSL\n{more}")).tls.get_ca_certs()
+
+    monkeypatch.setenv("KAFKA_OPTS", f"-Djavax.net.ssl.trustStore={certs}/ca.pem")
+    [ca] = trusted("")
+    assert ca not in trusted(f"ssl.truststore.location={certs}/alice.pem")
+    assert ca not in trusted("sasl.username=alice")
+
+
+@pytest.mark.parametrize("enabled", ["TLSv1.3", "TLSv1.2,TLSv1.3"])
+def test_tls_1_3_can_be_required(enabled):
+    context = load_client_settings(written(f"security.protocol=SSL\nssl.enabled.protocols={enabled}")).tls
+    assert (context.minimum_version == ssl.TLSVersion.TLSv1_3) == (enabled == "TLSv1.3")

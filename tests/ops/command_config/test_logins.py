@@ -5,7 +5,8 @@ import sys
 import pytest
 
 from yakt.kafka.client import SaslUser
-from yakt.ops.command_config.logins import login_of
+from yakt.ops.command_config import logins
+from yakt.ops.command_config.options import Options
 
 JAAS = """
 /* KafkaClient { a.PlainLoginModule required username="old" password="old"; }; */
@@ -20,6 +21,10 @@ KafkaClient
 Client { a.DigestLoginModule required username="zookeeper" password="other"; };
 """
 PLAIN = {"sasl.mechanism": "PLAIN"}
+
+
+def login_of(properties):
+    return logins.login_of(Options(properties))
 
 
 @pytest.fixture

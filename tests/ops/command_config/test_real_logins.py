@@ -1,6 +1,7 @@
 """The files that people have for Kafka's tools and for kcat, as --command-config for one real server."""
 
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -28,6 +29,7 @@ from yakt.ops.command_config.client_settings import load_client_settings
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 KRB5 = "com.sun.security.auth.module.Krb5LoginModule required"
 BEARER = "org.apache.kafka.common.security.oauthbearer.OAuthBearer"
 TRUST = f"ssl.truststore.location=trust.jks\nssl.truststore.password={SECRET}\n"
@@ -48,6 +50,8 @@ FOR_JAVA = {
     f'sasl.jaas.config={KRB5} useKeyTab=true keyTab="alice.keytab" principal="alice@{REALM}";\n',
     "ticket cache": f'{SASL}sasl.jaas.config={KRB5} useTicketCache=true ticketCache="tickets" serviceName=kafka;\n',
     "OAuth": f'{OAUTH} clientId=alice clientSecret="{SECRET}" scope=kafka extension_pool="a b";\n',
+    "encoded scope": f'{OAUTH} clientId=alice clientSecret="{SECRET}" scope="k%61fka\\\\n";\n',
+    "no key": f"{SASL}sasl.mechanism=PLAIN\nssl.keystore.location=trust.p12\nssl.keystore.password={SECRET}\n",
     "OAuth since 4.1": f"{OAUTH};\nsasl.oauthbearer.client.credentials.client.id=alice\n"
     f"sasl.oauthbearer.client.credentials.client.secret={SECRET}\nsasl.oauthbearer.scope=kafka\n",
 }
@@ -73,6 +77,7 @@ LISTENERS = {
 def server_properties(directory, addresses):
     of_listener = {
         "plain.sasl.jaas.config": f'{PLAIN} user_alice="{SECRET}";',
+        "scram-sha-256.sasl.jaas.config": f"{SCRAM};",
         "gssapi.sasl.jaas.config": f'{KRB5} useKeyTab=true storeKey=true keyTab="kafka.keytab" '
         f'principal="kafka/localhost@{REALM}";',
         "oauthbearer.sasl.jaas.config": f"{BEARER}LoginModule required;",
@@ -87,7 +92,8 @@ def server_properties(directory, addresses):
         "ssl.keystore.location": "server.pem",
         "ssl.truststore.location": "trust.jks",
         "listener.name.ssl.ssl.client.auth": "required",
-        "sasl.enabled.mechanisms": "PLAIN,GSSAPI,OAUTHBEARER",
+        "sasl.enabled.mechanisms": "PLAIN,GSSAPI,OAUTHBEARER,SCRAM-SHA-256",
+        "delegation.token.secret.key": SECRET,
         "sasl.kerberos.service.name": "kafka",
         "sasl.oauthbearer.jwks.endpoint.url": f"file:{directory}/keys.json",
         "sasl.oauthbearer.expected.audience": "kafka",
@@ -107,6 +113,7 @@ def write_client_files(directory, kdc, tokens):
     kdc.run("kinit", "-k", "-t", "alice.keytab", "-c", "expired", "-l", "1s", "alice")
     shutil.copy(directory / "alice.p12", directory / "two.p12")
     keytool(directory, "-genkeypair -keystore two.p12 -alias other -keyalg EC -dname CN=other")
+    keytool(directory, "-importcert -file ca.pem -keystore trust.p12")
     (directory / "authorities").mkdir()
     shutil.copy(directory / "ca.pem", directory / "authorities")
     subprocess.run(["openssl", "rehash", directory / "authorities"], check=True)
@@ -187,18 +194,60 @@ def yakt(kafka, capsys):
     return run
 
 
+@pytest.fixture
+def java(kafka, kafka_tools):
+    def run(text):
+        release = kafka_tools(NEWEST).release
+        java, *words = release.command(release.main_of("topics"), "--list", *options_for(kafka, text))
+        command = [java, *os.environ["KAFKA_OPTS"].split(), *words]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        return done.returncode, done.stdout + done.stderr
+
+    return run
+
+
+@pytest.fixture(params=["yakt", pytest.param("java", marks=BEFORE_RELEASE)])
+def either(request, kafka):
+    """Lists the topics with YAKt, and with Kafka's own tool."""
+    return request.getfixturevalue(request.param)
+
+
 @pytest.mark.parametrize("name", FILES)
 def test_a_file_is_accepted(yakt, name):
     status, said = yakt(FILES[name])
     assert (status, "orders" in said) == (0, True)
+    assert ("ignore" in said) == (name in ("token file", "kcat, ticket cache"))  # These pass over jaas.conf's password.
 
 
 @BEFORE_RELEASE
 @pytest.mark.parametrize("name", FOR_JAVA)
-def test_kafkas_tool_accepts_the_same_file(kafka, kafka_tools, name):
-    release = kafka_tools(NEWEST).release
-    java, *words = release.command(release.main_of("topics"), "--list", *options_for(kafka, FILES[name]))
-    assert b"orders" in subprocess.check_output([java, *os.environ["KAFKA_OPTS"].split(), *words])
+def test_kafkas_tool_accepts_the_same_file(java, name):
+    assert "orders" in java(FILES[name])[1]
+
+
+def test_the_truststore_of_kafka_opts_applies_and_a_busy_endpoint_is_asked_again(kafka, either, monkeypatch):
+    monkeypatch.setenv("KAFKA_OPTS", "-Djavax.net.ssl.trustStore=trust.jks", prepend=" ")
+    kafka.tokens.next_responses = [b"HTTP/1.0 %d -\r\n\r\n{}" % status for status in (503, 429)]
+    assert "orders" in either(FILES["OAuth"].replace(TRUST, ""))[1]
+
+
+def test_the_name_of_the_token_endpoint_is_always_checked(kafka, either, monkeypatch):
+    url = kafka.tokens.url.replace("127.0.0.1", "localhost")
+    monkeypatch.setenv("KAFKA_OPTS", f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")
+    text = FILES["OAuth"].replace("URL", url).replace(";", ' ssl.endpoint.identification.algorithm="";')
+    _, said = either(f"{text}sasl.login.retry.backoff.max.ms=100")
+    assert re.search("Hostname mismatch|matching localhost found", said)
+    assert kafka.tokens.requests == []
+
+
+def test_a_delegation_token_logs_in(kafka, kafka_tools, either):
+    login = f'{SASL}sasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN} username=alice password="{SECRET}";'
+    *options, file = options_for(kafka, login.replace("trust.jks", os.path.abspath("trust.jks")))
+    create = ("org.apache.kafka.tools.DelegationTokenCommand", "--create", "--max-life-time-period", "-1")
+    created = kafka_tools(NEWEST)(*create, *options, os.path.abspath(file))
+    token, hmac = re.search(r"(\S+) +(\S+==)", created).groups()
+    jaas = f'{SCRAM} username="{token}" password="{hmac}" tokenauth="true";'.replace("URL", r"UR\L")
+    eventually(lambda: "orders" in either(f"{SASL}sasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config={jaas}")[1])
 
 
 @pytest.mark.parametrize("name", ["JKS", "JAAS file", "keytab", "OAuth"])
@@ -251,8 +300,17 @@ def test_the_advice_for_a_store_with_two_keys_selects_the_right_one(yakt):
 
 def test_a_token_endpoint_that_hangs_is_named(kafka, yakt):
     kafka.tokens.may_answer.clear()
-    _, said = yakt(FILES["OAuth"] + "sasl.login.read.timeout.ms=300")
+    _, said = yakt(FILES["OAuth"] + "sasl.login.read.timeout.ms=300\nsasl.login.retry.backoff.max.ms=500")
     assert f"{kafka.tokens.url} has not answered within 0.3 s" in said
+
+
+@BEFORE_RELEASE
+@pytest.mark.parametrize(
+    "command", ["topic list", "whatif each broker", "reassign plan p --balance", "roll r --dry-run"]
+)
+def test_commands_wait_for_all_retries_of_the_token_request(kafka, yakt, command):
+    kafka.tokens.response = b"HTTP/1.0 503 -\r\n\r\n"
+    assert "HTTP status 503" in yakt(FILES["OAuth"], command)[1]
 
 
 def test_the_kerberos_library_may_resolve_the_host_itself(kafka, yakt, monkeypatch):

@@ -10,11 +10,16 @@ from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
 from yakt.net.pem_files import CredentialsError
 from yakt.ops.command_config.config_providers import provided
-from yakt.ops.command_config.key_stores import tls_context
+from yakt.ops.command_config.jaas_file import warn_of_system_properties
+from yakt.ops.command_config.key_stores import java_truststore, tls_context
 from yakt.ops.command_config.logins import login_of
+from yakt.ops.command_config.options import Options
 from yakt.storage.properties import parse, read_file
 
 _PROTOCOL = "security.protocol"
+_OF_TLS = ("ssl.", "enable.ssl.")
+_OF_SASL = ("sasl.", "https.ca.")
+_OF_LOGINS = (*_OF_TLS, *_OF_SASL, "enable.sasl.", "oauth.", "security.providers")
 _OF_LIBRDKAFKA = {
     "sasl.mechanisms": "sasl.mechanism",
     "ssl.ca.location": "ssl.truststore.location",
@@ -34,6 +39,7 @@ _ONLY_LIBRDKAFKA = (
 _KEY_OF_LIBRDKAFKA = re.compile(rf"(?m)(?:^|\r)(?:{'|'.join(map(re.escape, _ONLY_LIBRDKAFKA))})[ \t=:]".encode())
 _LITERAL_LINE = re.compile(
     r"(?m)^(?:sasl\.(?:username|kerberos\.keytab|oauthbearer\.client\.(?:id|secret))"
+    r"|sasl\.oauthbearer\.extensions(?=.*\\,)"
     r"|(?:sasl|ssl\.\w+)\.(?:password|location))[ \t]*=.*"
 )
 """The lines of a file for librdkafka in which a backslash is an ordinary character."""
@@ -49,21 +55,39 @@ _UNICODE_ESCAPE = re.compile(r"\\u[0-9A-Fa-f]{4}")
 
 
 def load_client_settings(path: Path) -> ClientSettings:
-    """Read the file, and the keystores and truststores that it names. Other keys are ignored. Raises YaktError."""
+    """Read the file, and the keystores and truststores that it names. Raises YaktError."""
     try:
-        properties = _with_keys_of_java({key: value.strip() for key, value in _read(path).items()})
+        properties = {key: value.strip() for key, value in _read(path).items()}
         protocol = (provided(properties, _PROTOCOL) if _PROTOCOL in properties else "PLAINTEXT").upper()
         if _is_quoted(protocol):
             raise ValueError("security.protocol is in quotes, which would be part of the value: remove them all")
         if protocol not in PROTOCOLS:
             raise ValueError(f"security.protocol is {protocol[:40]!r}: choose one of {', '.join(PROTOCOLS)}")
         _warn_of_likely_mistakes(path, properties)
-        return ClientSettings(
-            tls_context(_section(properties, "ssl.", "enable.ssl.")) if protocol.endswith("SSL") else None,
-            login_of(_section(properties, "sasl.", "https.ca.")) if protocol.startswith("SASL_") else None,
-        )
+        return _settings(path, properties, protocol)
     except (ValueError, CredentialsError) as exc:
         raise YaktError(f"{path}: {exc}") from None
+
+
+def _settings(path: Path, properties: Mapping[str, str], protocol: str) -> ClientSettings:
+    has_tls = protocol.endswith("SSL")
+    has_sasl = protocol.startswith("SASL_")
+    in_use = (_OF_TLS if has_tls else ()) + (_OF_SASL if has_sasl else ())
+    values = {key: value for key, value in properties.items() if key.startswith(_OF_LOGINS)}
+    values |= {key: provided(properties, key) for key in values if key.startswith(in_use)}
+    spellings = {java: key for key, java in _OF_LIBRDKAFKA.items() if key in values and java not in values}
+    for java, key in spellings.items():
+        values[java] = values.pop(key)
+    options = Options(values)
+    tls = None
+    if has_tls:
+        warn_of_system_properties(r"javax\.net\.ssl\.keyStore", "set ssl.keystore.location")
+        warn_of_system_properties(r"jdk\.tls\..*|.*\.checkRevocation", "only ssl.enabled.protocols restricts TLS")
+        is_for_java = properties.keys().isdisjoint(_ONLY_LIBRDKAFKA)
+        tls = tls_context(options, java_truststore() if is_for_java else {})
+    login = login_of(options) if has_sasl else None
+    options.warn_of_unread(str(path), spellings)
+    return ClientSettings(tls, login)
 
 
 def _warn_of_likely_mistakes(path: Path, properties: Mapping[str, str]) -> None:
@@ -108,13 +132,3 @@ def _looks_like_utf_8(value: str) -> bool:
         return value.encode("latin-1").decode() != value
     except UnicodeError:
         return False
-
-
-def _with_keys_of_java(properties: Mapping[str, str]) -> dict[str, str]:
-    """Translate the keys of kcat and other librdkafka clients to those of Kafka's Java clients."""
-    renamed = {java: properties[key] for key, java in _OF_LIBRDKAFKA.items() if key in properties}
-    return renamed | dict(properties)
-
-
-def _section(properties: Mapping[str, str], *prefixes: str) -> dict[str, str]:
-    return {key: provided(properties, key) for key in properties if key.startswith(prefixes)}

@@ -10,6 +10,7 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 from yakt.kafka.jaas import jaas_options
+from yakt.logger import logger
 from yakt.storage.properties import read_file
 
 JAAS_FILE = "java.security.auth.login.config"
@@ -35,6 +36,12 @@ def system_properties() -> dict[str, str]:
         words = text.split()
     definitions = (word.removeprefix("-D").partition("=") for word in words if word.startswith("-D"))
     return {name: value for name, _, value in definitions}
+
+
+def warn_of_system_properties(pattern: str, instead: str) -> None:
+    """Say that the system properties with matching names have no effect."""
+    if names := [f"-D{name}" for name in system_properties() if re.fullmatch(pattern, name)]:
+        logger.warning(f"YAKt ignores {', '.join(names)} in KAFKA_OPTS: {instead}")
 
 
 def path_of(location: str) -> Path:

@@ -20,7 +20,7 @@ from yakt.extras import command_to_install
 from yakt.kafka.client import Exchange, KafkaError, KafkaRefusalError
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
-from yakt.ops.command_config.jaas_file import path_of, system_properties
+from yakt.ops.command_config.jaas_file import path_of, system_properties, warn_of_system_properties
 
 GSSAPI = "GSSAPI"
 KDC_S = 10.0
@@ -42,7 +42,7 @@ def kerberos_login(properties: Mapping[str, str], options: Mapping[str, str]) ->
     elif options.get("useKeyTab", "").lower() == "true":
         keytab = options.get("keyTab", "/etc/krb5.keytab")
     stores = []
-    if not keytab or options.get("useTicketCache", "").lower() == "true":
+    if options.get("useTicketCache", "").lower() == "true" or not keytab:
         stores.append({"ccache": options["ticketCache"]} if "ticketCache" in options else {})
     if keytab:
         keytab = str(path_of(keytab.removeprefix("FILE:")))
@@ -52,8 +52,10 @@ def kerberos_login(properties: Mapping[str, str], options: Mapping[str, str]) ->
     if configuration := system_properties().get("java.security.krb5.conf"):
         _check_readable(configuration, "java.security.krb5.conf of KAFKA_OPTS,")
         os.environ["KRB5_CONFIG"] = configuration  # GSSAPI has no other way to name the file.
-    service = options.get("serviceName") or properties.get("sasl.kerberos.service.name") or "kafka"
-    return KerberosLogin(principal, service, stores)
+    warn_of_system_properties(r"java\.security\.krb5\.(realm|kdc)", "name the realm and its KDC in krb5.conf")
+    warn_of_system_properties(r"sun\.security\.krb5\.principal", "set the JAAS option principal")
+    service = properties.get("sasl.kerberos.service.name") or "kafka"
+    return KerberosLogin(principal, options.get("serviceName") or service, stores)
 
 
 def _check_readable(path: str, what: str) -> None:

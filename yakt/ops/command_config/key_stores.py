@@ -20,6 +20,7 @@ from yakt.logger import logger
 from yakt.metadata.printable import printable
 from yakt.net.pem_files import SIZE_MAX, VERIFY_FLAGS, certificates_in, load_authorities, load_certificate
 from yakt.ops.command_config import jks
+from yakt.ops.command_config.jaas_file import system_properties, warn_of_system_properties
 
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate
@@ -31,19 +32,35 @@ _PKCS12 = re.compile(rb"(?s)0(\x80|\x81.|\x82..|\x83...)\x02\x01\x03")
 _PEM_BLOCK = re.compile(r"(-----BEGIN [A-Z0-9 ]+-----)([^-]*)(-----END [A-Z0-9 ]+-----)")
 
 
-def tls_context(properties: Mapping[str, str]) -> ssl.SSLContext:
-    """Create the client's TLS context. Without a truststore, the system's CAs are trusted. Raises ValueError and
-    CredentialsError.
+def java_truststore() -> dict[str, str]:
+    """The truststore of KAFKA_OPTS, as `ssl.*` properties. Java too passes over a file that does not exist."""
+    java = system_properties()
+    location = java.get("javax.net.ssl.trustStore", "")
+    password = java.get("javax.net.ssl.trustStorePassword", "")
+    if os.path.exists(location):
+        return {"ssl.truststore.location": location, "ssl.truststore.password": password}
+    warn_of_system_properties(r"javax\.net\.ssl\.trustStore", "name a file that exists")
+    return {}
+
+
+def tls_context(properties: Mapping[str, str], default_trust: Mapping[str, str] | None = None) -> ssl.SSLContext:
+    """Create the client's TLS context. Without a truststore, that of `default_trust` counts, or else the system's CAs.
+    Raises ValueError and CredentialsError.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags = VERIFY_FLAGS
     context.check_hostname = properties.get("ssl.endpoint.identification.algorithm") not in ("", "none")
+    versions = properties.get("ssl.enabled.protocols", "")
+    if "TLSv1.3" in versions and "TLSv1.2" not in versions:
+        context.minimum_version = ssl.TLSVersion.TLSv1_3
     if properties.get(_VERIFICATION, "").lower() in ("false", "f", "0"):
         logger.warning(f"{_VERIFICATION} is false, so anybody on the network can pose as Kafka, and read the login")
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-    else:
+    elif properties.get("ssl.truststore.certificates") or properties.get("ssl.truststore.location"):
         _trust(context, properties)
+    else:
+        _trust(context, default_trust or {})
     _identify(context, properties)
     return context
 
@@ -101,12 +118,17 @@ def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
             return
         passphrase = secrets.token_hex()
         pem = _pkcs12_to_pem(data, "ssl.keystore", properties, passphrase)
+        if "PRIVATE KEY" not in pem:
+            _warn_of_no_key(location)
+            return
     else:
         if certificate := properties.get("ssl.certificate.location"):
             key = properties.get("ssl.key.location", certificate)
             load_certificate(context, Path(certificate), Path(key), lambda: passphrase)
         elif chain and (key := properties.get("ssl.key.location")):
             _load_chain(context, _with_line_ends(chain), passphrase, key)
+        elif chain:
+            _warn_of_no_key("the file with ssl.keystore.certificate.chain or ssl.certificate.pem")
         return
     _load_chain(context, pem, passphrase)
 
@@ -152,6 +174,11 @@ def _conversion(location: str) -> str:
     return f"keytool -importkeystore -srckeystore {source} -destkeystore {converted} -deststoretype PKCS12"
 
 
+def _warn_of_no_key(location: str) -> None:
+    """Java accepts such a keystore, and some files name their truststore twice."""
+    logger.warning(f"{location} has no private key, so no client certificate is sent")
+
+
 def _warn_of_several_keys(location: str, used: str) -> None:
     """Java chooses a key by the CAs that the server names in the handshake, but `ssl` does not reveal those."""
     logger.warning(
@@ -180,8 +207,8 @@ def _jks_entries(data: bytes, store: str, properties: Mapping[str, str]) -> list
 def _identify_with_jks(context: ssl.SSLContext, data: bytes, properties: Mapping[str, str]) -> None:
     location = properties["ssl.keystore.location"]
     entries = [one for one in _jks_entries(data, "ssl.keystore", properties) if one.protected_key]
-    if not entries:  # Java accepts this, and some files name their truststore twice.
-        logger.warning(f"{location} has no private key, so no client certificate is sent")
+    if not entries:
+        _warn_of_no_key(location)
         return
     entry = entries[0]
     if len(entries) > 1:

@@ -10,6 +10,7 @@ from yakt.metadata.scram import SCRAM_MECHANISMS
 from yakt.ops.command_config.jaas_file import JAAS_FILE, client_options, jaas_path
 from yakt.ops.command_config.kerberos import GSSAPI, kerberos_login
 from yakt.ops.command_config.oauth import OAUTHBEARER, oauth_login
+from yakt.ops.command_config.options import Options
 
 MECHANISMS = (PLAIN, *SCRAM_MECHANISMS.values(), GSSAPI, OAUTHBEARER)
 _CHOICE = f"{', '.join(MECHANISMS[:-1])} or {MECHANISMS[-1]}"
@@ -35,19 +36,26 @@ _CLOUD_KEYS = (
 _CURLY_QUOTES = ("\u201c", "\u201e", *(quote.encode().decode("latin-1") for quote in "\u201c\u201e"))
 
 
-def login_of(properties: Mapping[str, str]) -> Login:
+def login_of(properties: Options) -> Login:
     """Raises ValueError and CredentialsError, whose messages have no secret."""
     mechanism = properties.get("sasl.mechanism", GSSAPI).upper()
     if mechanism not in (PLAIN, *SCRAM_MECHANISMS.values()):
-        _refuse_clouds(properties)
+        _refuse_clouds(properties.data)  # This does not count as a use of the handlers.
     if mechanism not in MECHANISMS:
         raise ValueError(f"the mechanism {mechanism[:40]!r} is not supported: set sasl.mechanism to {_CHOICE}")
     path = jaas_path() if properties.keys().isdisjoint(_INSTEAD_OF_JAAS_FILE) else None
-    options = jaas_options(properties.get(_JAAS, "")) if path is None else client_options(path, mechanism)
+    source = _JAAS if path is None else f"the section KafkaClient of {path}"
+    options = Options(jaas_options(properties.get(_JAAS, "")) if path is None else client_options(path, mechanism))
+    login = _login(mechanism, properties, options, source)
+    options.warn_of_unread(source)
+    return login
+
+
+def _login(mechanism: str, properties: Mapping[str, str], options: Options, source: str) -> Login:
     if mechanism == OAUTHBEARER:
         return oauth_login(properties, options)
     if mechanism != GSSAPI:
-        return _user(mechanism, properties, options, _JAAS if path is None else f"the section KafkaClient of {path}")
+        return _user(mechanism, properties, options, source)
     is_for_another = not _OF_OTHER_MECHANISMS.isdisjoint((*options, *properties))
     if is_for_another and "sasl.mechanism" not in properties:
         raise ValueError(
@@ -67,10 +75,10 @@ def _refuse_clouds(properties: Mapping[str, str]) -> None:
                 )
 
 
-def _user(mechanism: str, properties: Mapping[str, str], options: Mapping[str, str], source: str) -> SaslUser:
+def _user(mechanism: str, properties: Mapping[str, str], options: Options, source: str) -> SaslUser:
     """A user with a password. `source` says where the JAAS `options` are from."""
-    name = options.get("username", properties.get("sasl.username", ""))
-    password = options.get("password", properties.get("sasl.password", ""))
+    name = options.get("username") or properties.get("sasl.username", "")
+    password = options.get("password") or properties.get("sasl.password", "")
     if not name or not password:
         has_jaas = _JAAS in properties or source != _JAAS
         if not has_jaas and (name or password):
@@ -87,4 +95,5 @@ def _user(mechanism: str, properties: Mapping[str, str], options: Mapping[str, s
                 f"the {key} in {source} ends in a newline, which is sent as a part of it: if a placeholder "
                 "reads it from a file, remove the newline from that file"
             )
-    return SaslUser(mechanism, name, password, f"{_JAAS} of --command-config" if source == _JAAS else source)
+    is_token = mechanism != PLAIN and options.get("tokenauth", "").lower() == "true"
+    return SaslUser(mechanism, name, password, f"{_JAAS} of --command-config" if source == _JAAS else source, is_token)

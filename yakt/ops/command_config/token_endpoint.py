@@ -14,7 +14,7 @@ import urllib.request
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import urlsplit
 
 import attrs
 
@@ -71,7 +71,8 @@ class TokenEndpoint:
 
     url: str
     credentials: str
-    scope: str
+    scopes: list[str]
+    """One or two encodings of the scope. The second is tried if the server answers `invalid_scope`."""
     tls: ssl.SSLContext | None
 
     def __str__(self) -> str:
@@ -81,7 +82,9 @@ class TokenEndpoint:
     def fetch(self, timeout_s: float) -> Token:
         """Raises KafkaError, or KafkaRefusalError if trying again cannot help."""
         try:
-            status, body = self._post(timeout_s)
+            status, body = self._post(self.scopes[0], timeout_s)
+            if len(self.scopes) > 1 and _json_object(body).get("error") == "invalid_scope":
+                status, body = self._post(self.scopes[1], timeout_s)
         except OSError as exc:
             raise self._explain(exc.reason if isinstance(exc, urllib.error.URLError) else exc, timeout_s) from None
         except (http.client.HTTPException, ValueError):
@@ -96,20 +99,20 @@ class TokenEndpoint:
             raise KafkaRefusalError(f"{self} has refused the request ({detail}): {advice}")
         return _checked_token(self, fields.get("access_token") or fields.get("id_token"), fields.get("expires_in"))
 
-    def _post(self, timeout_s: float) -> tuple[int, bytes]:
+    def _post(self, scope: str, timeout_s: float) -> tuple[int, bytes]:
         """The secret goes only to this URL: no redirect is followed, and a proxy is used only as a tunnel for TLS."""
         proxies = {scheme: url for scheme, url in urllib.request.getproxies().items() if scheme == "https"}
         opener = urllib.request.OpenerDirector()
         opener.add_handler(urllib.request.ProxyHandler(proxies))
         opener.add_handler(urllib.request.HTTPHandler())
         opener.add_handler(urllib.request.HTTPSHandler(context=self.tls))
-        form = {"grant_type": "client_credentials"} | ({"scope": self.scope} if self.scope else {})
+        form = "grant_type=client_credentials" + (f"&scope={scope}" if scope else "")
         headers = {
             "Authorization": f"Basic {base64.b64encode(self.credentials.encode()).decode()}",
             "Accept": "application/json",
             "User-Agent": f"yakt/{__version__}",
         }
-        request = urllib.request.Request(self.url, urlencode(form).encode(), headers)
+        request = urllib.request.Request(self.url, form.encode(), headers)
         deadline = time.monotonic() + timeout_s
         body = b""
         with opener.open(request, timeout=timeout_s) as response:
@@ -124,8 +127,8 @@ class TokenEndpoint:
             return too_slow(self, timeout_s)
         if isinstance(cause, ssl.SSLCertVerificationError):
             return KafkaRefusalError(
-                f"the certificate of {self} is not trusted ({cause.verify_message}): name its CA with the option "
-                "ssl.truststore.location inside sasl.jaas.config, or with the key https.ca.location"
+                f"the certificate of {self} is not trusted ({cause.verify_message}): use a host that it names, and "
+                "name its CA with ssl.truststore.location inside sasl.jaas.config, or with the key https.ca.location"
             )
         reason = getattr(cause, "strerror", None) or "the connection was closed"
         return KafkaError(f"{self} cannot be reached ({reason}): check its URL, and https_proxy in the environment")
