@@ -12,6 +12,7 @@ import attrs
 
 from yakt.ids import Epoch, OffsetAndEpoch
 from yakt.image.image import MetadataImage
+from yakt.image.partition_table import HAS_LOST_DIRECTORY
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.held_files import hold_alone, hold_files
@@ -157,6 +158,7 @@ def describe(backup: Backup) -> Mapping[str, object]:
         "credentials": len(image.scram),
         "acls": len(image.acls),
         "tokens": len(image.tokens),
+        "lost_marks": len(image.partitions.having(HAS_LOST_DIRECTORY)),
     }
     if backup.is_directory:
         return held

@@ -17,7 +17,7 @@ from yakt.errors import NotReachedError, RefusedError
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path, is_stream, output_path
 from yakt.metadata.printable import printable
-from yakt.ops.backup import restore_command
+from yakt.ops.backup import for_kafka, restore_command
 from yakt.ops.backup.backup_file import describe, read_backup
 from yakt.ops.backup.download import IncompleteError, node_name
 from yakt.ops.backup.save import save
@@ -131,6 +131,7 @@ def _verify(path: Path, *, as_json: bool) -> int:
             print(f"  {name:13} {shown}")
     for note in backup.notes:
         complain(f"warning: {printable(note)}")
+    for_kafka.warn_of_lost_marks(backup.image)
     for problem in backup.unknown_levels:
         complain(f"{path}: {problem}")
     for obstacle in backup.obstacles:

@@ -11,8 +11,10 @@ from yakt.config.arguments import parsed_by
 from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage
+from yakt.image.partition_table import HAS_LOST_DIRECTORY
 from yakt.logfiles.findings import doubts_about
 from yakt.metadata.features import METADATA_VERSION, RELEASES, kafka_release
+from yakt.metadata.printable import printable
 from yakt.net.address import parse_controllers
 from yakt.ops.backup.backup_file import Backup
 from yakt.ops.backup.owner import keeping_owner
@@ -110,6 +112,17 @@ def check_levels(backup: Backup) -> None:
         )
     for finding in doubts_about(backup.image):
         complain(f"warning: {finding.text}. Fields that it does not know are not restored.")
+
+
+def warn_of_lost_marks(image: MetadataImage) -> None:
+    """Warn of marks that Kafka's controllers would neither respect nor remove; see `controller.replaced_disks`."""
+    if rows := image.partitions.having(HAS_LOST_DIRECTORY):
+        names = ", ".join(f"{image.topic_names.get(row.topic_id)}:{row.partition}" for row in rows[:10])
+        complain(
+            f"warning: replicas are marked LOST, for example in {printable(names)}. Under Kafka's controllers, such a "
+            "partition can go offline, and a restart of the marked broker can delete its records on all replicas. "
+            "Before a rollback to Kafka, let those replicas catch up under YAKt (docs/moving.md)."
+        )
 
 
 def _refusal(why: str) -> RefusedError:

@@ -270,6 +270,7 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
     for_kafka.check_stopped(arguments, backup, properties.cluster_id, state)
     if _kafka_brokers(latest, properties.cluster_id):
         complain(report.warning_of_lost_records(latest))
+    for_kafka.warn_of_lost_marks(backup.image)
     if arguments.static_quorum:
         backup.image.voters = None
         backup.image.kraft_version = 0
