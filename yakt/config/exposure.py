@@ -17,6 +17,11 @@ def port_warnings(config: Config) -> Iterator[str]:
     yield from notation_warnings(config)
 
 
+def enforces_acls(config: Config) -> bool:
+    """Whether the node authorizes the requests that brokers forward."""
+    return config.access.required or config.access.allow_without_acl or bool(config.super_users)
+
+
 def lockout_warning(config: Config) -> str | None:
     """Return a warning if no super user can log in while no user has a password."""
     access, tls = config.access, config.tls

@@ -129,15 +129,20 @@ def _other_form(data: bytes, part: Part, file: str) -> str | None:
 
 
 def _from_pkcs12(part: Part, file: str) -> str:
-    """The commands that convert a PKCS#12 file. Such a file holds a certificate with its key, so both are extracted.
+    """The commands that convert a PKCS#12 file. It holds a certificate with its key, so both are extracted."""
+    if part == "authorities":
+        return pkcs12_command(file, "authorities.pem", "-nokeys -cacerts")
+    chain = pkcs12_command(file, "certificate.pem", "-nokeys -clcerts", "-nokeys -cacerts")
+    return f"{chain}; (umask 077; {pkcs12_command(file, 'key.pem', '-nocerts -nodes')})"
+
+
+def pkcs12_command(source: str, target: str, *selections: str) -> str:
+    """The shell command that writes parts of a PKCS#12 file in this order. In the file, a CA may precede the key.
 
     OpenSSL 3 needs -legacy for old ciphers, but OpenSSL 1 and LibreSSL reject that option, so it is the second attempt.
     """
-    outputs = ["-nokeys -out certificate.pem", "-nocerts -nodes -out key.pem"]
-    if part == "authorities":
-        outputs = ["-nokeys -cacerts -out authorities.pem"]
-    commands = [f"openssl pkcs12 -in {file} {output}" for output in outputs]
-    return "; ".join(f"{command} || {command} -legacy" for command in commands)
+    commands = [f"openssl pkcs12 -in {source} {selection}" for selection in selections]
+    return f"({'; '.join(f'{command} || {command} -legacy' for command in commands)}) > {target}"
 
 
 def _damage(data: bytes, file: str) -> str | None:

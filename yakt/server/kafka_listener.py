@@ -3,10 +3,13 @@
 import attrs
 import trio
 
+from yakt.config.exposure import enforces_acls
+from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.kafka import listener as kafka
 from yakt.kafka.authorization import Authorizer
 from yakt.kafka.dispatch import DispatcherSettings
+from yakt.logger import logger
 from yakt.net.address import Address
 from yakt.node.service import NodeService
 from yakt.server.crash_detection import CrashDetection
@@ -21,7 +24,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
     config, own_id = node.config, node.config.node.id
     assert config.kafka is not None
     is_required = config.access.required
-    has_acls = is_required or config.super_users or config.access.allow_without_acl
+    has_acls = enforces_acls(config)
 
     def find_address(other: int) -> Address | None:
         return listener.address if other == own_id else node.kafka_address(NodeId(other))
@@ -44,4 +47,21 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
             detection = CrashDetection(node.service.driver, controller_settings(config))
             settings = attrs.evolve(settings, watch=detection.watch)
             start_supervised(nursery, "crash detection", detection.run)
+        if not has_acls:
+            start_supervised(nursery, "unenforced ACLs", _warn_of_acls, node.service)
         await kafka.serve(node.service, listener.sockets, settings, limits, node.traffic["kafka"], credentials)
+
+
+async def _warn_of_acls(service: NodeService) -> None:
+    """Warn if the cluster has ACLs, as soon as this node has caught up with it."""
+    while not len(service.image.acls):
+        try:
+            await service.read_barrier()
+            break
+        except RefusedError:
+            await trio.sleep(1)
+    if len(service.image.acls):
+        logger.warning(
+            "the cluster has ACLs, but this node enforces none, so any client of a broker can change topics and ACLs: "
+            "set super_users in [access] (docs/kafka.md)"
+        )

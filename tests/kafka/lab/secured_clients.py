@@ -12,16 +12,17 @@ PLAIN_LOGIN = (
     "org.apache.kafka.common.security.plain.PlainLoginModule required "
     f'username="admin" password="{ADMIN_PASSWORD}" user_admin="{ADMIN_PASSWORD}";'
 )
+SCRAM_LOGIN = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
 SERVER_PROPERTIES = {
-    "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT",
-    "inter.broker.listener.name": "PLAINTEXT",
+    "listener.security.protocol.map": "CONTROLLER:SASL_SSL,CLIENTS:SASL_SSL",
+    "inter.broker.listener.name": "CLIENTS",
     "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256",
     "sasl.mechanism.inter.broker.protocol": "PLAIN",
-    "listener.name.plaintext.plain.sasl.jaas.config": PLAIN_LOGIN,
-    "listener.name.plaintext.scram-sha-256.sasl.jaas.config": (
-        "org.apache.kafka.common.security.scram.ScramLoginModule required;"
-    ),
-    "super.users": "User:ANONYMOUS;User:admin",
+    "sasl.mechanism.controller.protocol": "PLAIN",
+    **{f"listener.name.{name}.plain.sasl.jaas.config": PLAIN_LOGIN for name in ("controller", "clients")},
+    **{f"listener.name.{name}.scram-sha-256.sasl.jaas.config": SCRAM_LOGIN for name in ("controller", "clients")},
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:admin",
     "offsets.topic.num.partitions": "2",
 }
 PARTITIONS = range(3)
@@ -48,7 +49,8 @@ def _at_coordinator(request):
 class Tenants:
     """Each tenant is a user with a topic and a group of the same name, and may use nothing else."""
 
-    def __init__(self, bootstrap, replication):
+    def __init__(self, bootstrap, replication, ca):
+        self._ca = ca
         self._bootstrap = bootstrap
         self._replication = replication
         self.acknowledged = {}
@@ -57,7 +59,8 @@ class Tenants:
     def _login(self, user):
         return {
             "bootstrap.servers": self._bootstrap,
-            "security.protocol": "SASL_PLAINTEXT",
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": str(self._ca),
             "sasl.mechanism": "PLAIN" if user == "admin" else "SCRAM-SHA-256",
             "sasl.username": user,
             "sasl.password": ADMIN_PASSWORD if user == "admin" else f"secret of {user}",

@@ -1,4 +1,4 @@
-"""A secured cluster moves in with `yakt example-config --from-kafka`, and its clients get the same answers."""
+"""A cluster with mTLS moves in with `yakt example-config --from-kafka`, and its clients get the same answers."""
 
 import ssl
 from collections.abc import Callable
@@ -23,7 +23,7 @@ from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS, PREFIXED, TOPIC_TYPE
 from yakt.ops.setup import kafka_properties
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 CLUSTER_ID = "2RzU5CPhSIOjfQU-PhU-1w"
 HANGS_S = 300.0
 USERS = ("admin", "ops", "alice")

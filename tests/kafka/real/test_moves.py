@@ -10,7 +10,6 @@ import pytest
 import trio
 
 from tests.kafka.lab.kafka_controller import KafkaController
-from tests.kafka.lab.releases import BEFORE_RELEASE
 from tests.kafka.lab.tools import Tools
 from tests.kafka.real.kafka_quorum import INITIAL, STANDALONE, START_S, VOTERS, KafkaQuorum
 from yakt import cli
@@ -27,7 +26,7 @@ from yakt.logfiles.state import load_image
 from yakt.metadata.codec import decode, kind_of
 from yakt.ops.log.verify import verify
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 IDS = (3000, 3001, 3002)
 SESSION_MS = 60_000
 """So long that the broker is not fenced between two quorums, however slowly they start."""
@@ -41,14 +40,8 @@ KEPT = {
     "FeatureLevelRecord", "RegisterBrokerRecord",
 }  # fmt: skip
 """Records that only change if somebody asks for it. Partitions get new leaders, and producer ids are used up."""
-WAYS = [
-    (version, how)
-    if (version, how) in {(TRIED[0], VOTERS), (TRIED[-1], STANDALONE)}
-    else pytest.param(version, how, marks=BEFORE_RELEASE)
-    for version in TRIED
-    for how in (VOTERS, STANDALONE, INITIAL)
-]
-"""CI tries the oldest and the newest release, each in its usual way."""
+WAYS = [(version, how) for version in TRIED for how in (VOTERS, STANDALONE, INITIAL)]
+WAYS.remove((TRIED[-1], STANDALONE))  # test_migration.py has this one.
 
 
 def node_configs(places: Sequence[Config], cluster_id: str) -> list[Config]:

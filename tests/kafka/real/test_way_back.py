@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from tests.kafka.lab.kafka_controller import AT_3_9, KafkaController
-from tests.kafka.lab.releases import BEFORE_RELEASE, EACH_RELEASE, NEWEST
+from tests.kafka.lab.releases import EACH_RELEASE, NEWEST
 from tests.kafka.lab.tools import Tools
 from tests.ops.backup.commands import restore, start, yakt
 from tests.support.cluster import ask, ok
@@ -22,7 +22,7 @@ from yakt.lab.dev.configs import dev_configs
 from yakt.storage import format as fmt
 from yakt.wire import batch as wire
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 START_S = 180.0
 
 
@@ -83,7 +83,6 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
     assert "no errors found" in await yakt("log", "--verify", str(data))
 
 
-@BEFORE_RELEASE
 async def test_two_disks_that_are_replaced_under_kafka_vote_when_yakt_is_back(
     kafka_tools: Callable[[str], Tools], tmp_path: Path
 ) -> None:

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.company import new_root
 from tests.support.kafka_directories import broker, with_log
 from yakt.cli import main
 from yakt.lab.dev.configs import dev_configs
@@ -52,3 +53,8 @@ def machine(tmp_path, monkeypatch, capsys):
     made = Machine(capsys)
     made.log()
     return made
+
+
+@pytest.fixture(scope="module")
+def root(tmp_path_factory):
+    return new_root(tmp_path_factory.mktemp("company"))

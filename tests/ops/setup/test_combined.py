@@ -1,4 +1,4 @@
-"""The files for combined servers. tests/kafka/real/test_combined_migration.py runs Kafka with them."""
+"""The files for combined servers. tests/kafka/real/test_migration.py runs Kafka with them."""
 
 import random
 from pathlib import Path

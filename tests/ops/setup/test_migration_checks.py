@@ -1,6 +1,5 @@
 """Obstacles to a migration are reported while Kafka still runs, and nothing else counts as one."""
 
-import hashlib
 import re
 import socket
 import subprocess
@@ -8,18 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.company import new_root, openssl
+from tests.support.company import openssl
+from tests.support.login_servers import convert_stores, make_server_stores
 from yakt.metadata import records as r
-from yakt.metadata.scram import stored_key_of
 from yakt.ops.setup import kafka_properties
 
 TLS = "listener.security.protocol.map=CTRL:SSL\nssl.endpoint.identification.algorithm=\n"
 SASL = "listener.security.protocol.map=CTRL:SASL_PLAINTEXT\n"
-
-
-@pytest.fixture(scope="module")
-def root(tmp_path_factory):
-    return new_root(tmp_path_factory.mktemp("company"))
 
 
 def pem_stores(issued):
@@ -36,6 +30,7 @@ def pem_stores(issued):
 def test_an_unusable_certificate_is_an_obstacle_until_it_is_replaced(machine, root, hosts, days, words):
     told = machine.translate(pem_stores(root.issue(*hosts, days=days)))
     assert words in told.partition("Do not stop Kafka")[2]
+    assert "nothing to do" not in told
     assert words in machine.check(5)
     pem_stores(root.issue("k1", days=2))
     assert "expires at" in machine.check(0)
@@ -60,17 +55,19 @@ def test_the_printed_commands_convert_new_and_old_stores(machine, root, ciphers)
     assert "not checked" not in machine.check(0)
 
 
-def test_plain_users_need_a_scram_credential_with_the_same_password(machine):
-    jaas = "listener.name.ctrl.plain.sasl.jaas.config=Module required user_admin=hunter2;\n"
-    assert "admin has no SCRAM credential" in machine.translate(f"{SASL}sasl.enabled.mechanisms=PLAIN\n{jaas}")
-    for password, status in ((b"other", 5), (b"hunter2", 0)):
-        key = stored_key_of(hashlib.pbkdf2_hmac("sha256", password, b"salt", 4096), 1)
-        machine.log(r.UserScramCredentialRecord("admin", 1, b"salt", key, key, 4096))
-        assert "hunter2" not in machine.check(status)
+@pytest.mark.external
+@pytest.mark.before_release
+def test_the_printed_commands_convert_a_jks_store_with_a_ca_entry_and_can_be_repeated(machine, root):
+    told = machine.translate(TLS + "".join(f"{key}={value}\n" for key, value in make_server_stores(root, "k1").items()))
+    for _ in range(2):
+        convert_stores(told)
+        machine.check(0)
+    assert not list(Path().glob("node*.p12"))
 
 
 @pytest.mark.parametrize("controller", ["", f"{SASL}sasl.mechanism.controller.protocol=SCRAM-SHA-512\n"])
 def test_kerberos_and_oauth_of_clients_are_no_obstacle(machine, controller):
+    machine.log(r.UserScramCredentialRecord("admin", 2, b"salt", bytes(64), bytes(64), 4096))
     told = machine.translate(
         f"{controller}sasl.enabled.mechanisms=GSSAPI,OAUTHBEARER,SCRAM-SHA-512\nsasl.kerberos.service.name=kafka\n"
         "sasl.oauthbearer.expected.audience=kafka\n"
@@ -78,15 +75,12 @@ def test_kerberos_and_oauth_of_clients_are_no_obstacle(machine, controller):
         "listener.name.client.plain.sasl.server.callback.handler.class=Ldap\n"
     )
     assert all("nothing to do" in line for line in told.splitlines() if "sasl." in line)
-    assert machine.check(0) == "node3001.toml: no obstacle to the migration was found on this machine\n"
+    assert "sasl." not in machine.check(0)
 
 
-def test_plug_ins_are_named_as_not_checked(machine):
-    handler = "listener.name.ctrl.plain.sasl.server.callback.handler.class"
-    machine.translate(f"{SASL}sasl.enabled.mechanisms=PLAIN\n{handler}=Ldap\ncreate.topic.policy.class.name=Policy\n")
-    told = machine.check(0)
-    assert re.search(r"not checked: create.topic.policy.class.name: .*docs/policies.md", told)
-    assert f"not checked: {handler}" in told
+def test_a_policy_plug_in_is_named_as_not_checked(machine):
+    machine.translate("create.topic.policy.class.name=Policy\n")
+    assert re.search(r"not checked: create.topic.policy.class.name: .*docs/policies.md", machine.check(0))
 
 
 def test_one_obstacle_hides_no_other(machine):
@@ -101,7 +95,7 @@ def test_one_obstacle_hides_no_other(machine):
 def test_the_port_that_kafka_still_holds_is_no_obstacle(machine):
     with socket.create_server(("127.0.0.1", 0)) as kafka:
         machine.translate(f"listeners=CLIENT://:9092,CTRL://127.0.0.1:{kafka.getsockname()[1]}\n")
-        machine.check(0)
+        assert "no obstacle to the migration was found on this machine" in machine.check(0)
 
 
 def test_the_check_does_not_pass_without_the_metadata_log(machine):

@@ -1,16 +1,13 @@
 """`yakt check-config FILE …`: reports errors in configuration files, and whatever else `serve` would refuse."""
 
 import argparse
-import glob
 import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from yakt.client.output import complain
 from yakt.config.certificate_checks import certificate_warnings
-from yakt.config.exposure import lockout_warning, port_warnings
 from yakt.config.file import load_config
-from yakt.config.password_file import read_password
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.metadata.printable import printable
@@ -19,7 +16,6 @@ from yakt.ops.setup import dry_start
 from yakt.ops.setup.kafka_server import read_server
 from yakt.ops.setup.migration_checks import check_migration
 from yakt.ops.setup.property_advice import FOR_BROKERS, NOTHING_TO_DO
-from yakt.storage.format import LOG_DIRECTORY
 
 FOUND_TROUBLE = 5
 
@@ -70,7 +66,7 @@ def run(arguments: argparse.Namespace) -> int:
     for problem in problems:
         complain(problem)
     for path, config in configs.items():
-        for warning in (*port_warnings(config), *_start_warnings(config)):
+        for warning in dry_start.start_warnings(config):
             complain(f"{path}: {warning}")
     for warning in (*remarks, *certificate_warnings(configs)):
         complain(warning)
@@ -98,23 +94,10 @@ def _check_migration(files: list[Path], properties: Path) -> int:
     if findings.obstacles:
         return FOUND_TROUBLE
     but = ", but see to the properties that were not checked" if unchecked else ""
+    if findings.warnings:
+        but += ", and to the warnings" if unchecked else ", but see to the warnings"
     print(f"{file}: no obstacle to the migration was found on this machine{but}")
     return 0
-
-
-def _start_warnings(config: Config) -> Iterator[str]:
-    """Warn if no client could log in to a new cluster. A node that already has a log checks this itself, against its
-    real users.
-    """
-    if glob.glob("*.log", root_dir=config.node.data / LOG_DIRECTORY):
-        return
-    if (lockout := lockout_warning(config)) is not None:
-        yield f"unless the cluster has passwords already, {lockout}"
-    if config.access.first_password_file is not None:
-        try:
-            read_password(config.access.first_password_file)
-        except ValueError as exc:
-            yield f"on this machine: {exc} @ $.access.first_password_file"
 
 
 def _machine(config: Config) -> str:

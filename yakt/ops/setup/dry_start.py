@@ -3,12 +3,15 @@
 The steps are those of `yakt.server.node.run`: the packages for HTTP, the data directory, its log, and the listeners.
 """
 
+import glob
 import os
 import socket
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from yakt.config.exposure import lockout_warning, port_warnings
+from yakt.config.password_file import read_password
 from yakt.config.settings import Config
 from yakt.errors import CodecError, DamagedDirectoryError, StorageError
 from yakt.ids import Uuid
@@ -117,6 +120,22 @@ def _log_problems(config: Config) -> list[str]:
     except (LogFileError, UnreadableError) as exc:
         return [f"the log cannot be replayed: {exc}; see yakt log {directory} --verify"]
     return [*unsupported_features(feature_levels(image)), *obstacles_in(image)]
+
+
+def start_warnings(config: Config) -> Iterator[str]:
+    """Warn of the ports, and if no client could log in to a new cluster. A node that already has a log checks the
+    latter itself, against its real users.
+    """
+    yield from port_warnings(config)
+    if glob.glob("*.log", root_dir=config.node.data / fmt.LOG_DIRECTORY):
+        return
+    if (lockout := lockout_warning(config)) is not None:
+        yield f"unless the cluster has passwords already, {lockout}"
+    if config.access.first_password_file is not None:
+        try:
+            read_password(config.access.first_password_file)
+        except ValueError as exc:
+            yield f"on this machine: {exc} @ $.access.first_password_file"
 
 
 def machine_problems(config: Config, *, held_by_kafka: bool = False) -> Iterator[str]:

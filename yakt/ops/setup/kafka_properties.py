@@ -1,6 +1,7 @@
 """Translates the properties of one of Kafka's controllers into the tables of a node's configuration. Pure.
 
 Every property is either converted, or gets a sentence that says what to do about it. No sentence repeats a secret.
+A security setting that is unknown or cannot be converted is an obstacle.
 """
 
 import re
@@ -12,17 +13,24 @@ from typing import TypeAlias
 import attrs
 
 from yakt.errors import ConfigError
+from yakt.image.access import AccessRules
 from yakt.kafka.jaas import jaas_options
 from yakt.metadata.broker_properties import PROPERTIES, parse_properties
 from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX, split_list
+from yakt.metadata.rows import PROTOCOLS
 from yakt.net.address import Address
+from yakt.net.pem_files import pkcs12_command
 from yakt.net.principal_rules import check_rules
+from yakt.ops.setup import property_advice
 from yakt.ops.setup.combined import node_id_for
-from yakt.ops.setup.property_advice import FOR_BROKERS, NOTHING_TO_DO, advice_for
+from yakt.ops.setup.property_advice import FOR_BROKERS, IN_A_COPY, NOTHING_TO_DO, TO_ACCEPT
 
 Setting: TypeAlias = bool | int | str | Sequence["Setting"] | Mapping[str, "Setting"]
 PEER_PORT, LINE_PORT = 7101, 7201
-STANDARD_AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+ANONYMOUS = "User:ANONYMOUS"
+_PLACEHOLDER = re.compile(r"\$\{[^}]*:[^}]*\}|^\$\{[^}]*\}$")
+"""A reference to a config provider, which `--override` may declare, or a variable of a template."""
+_FROM_PROVIDER = f"its value comes from a config provider: write it {IN_A_COPY}"
 
 NUMBERS: Mapping[str, tuple[str, str]] = {
     "controller.quorum.election.timeout.ms": ("quorum", "election_timeout_ms"),
@@ -72,17 +80,26 @@ class Translation:
 
     def __init__(self, properties: Mapping[str, str], source: str) -> None:
         self._source = source
-        self._properties = {key: value.strip(JAVA_BLANKS) for key, value in properties.items()}
+        self.properties = {key: value.strip(JAVA_BLANKS) for key, value in properties.items()}
         self.taken: set[str] = set()
         self.tables: dict[str, dict[str, Setting]] = {"cluster": {}, "node": {}}
         self.left: dict[str, str] = {}
         """Advice for each property that does not carry over, or needs manual steps."""
         self.steps: list[str] = []
         """What else has to be done or known before the move."""
-        self.obstacles: list[str] = []
-        """Why a migration with these properties would certainly fail."""
+        self.obstacles: dict[str, str] = {}
+        """For each property with which a migration would fail or weaken security: why, and what to do."""
+        self.warnings = list(property_advice.platform_warnings(properties))
         self.checked: set[str] = set()
         """The keys of `left` for which `migration_checks` can tell whether the operator has acted."""
+        self.protocol = "PLAINTEXT"
+        self.requires_login = False
+        self.rules: AccessRules | None = None
+        """The settings of Kafka's authorizer, if the properties name one."""
+        self.mechanism = ""
+        """The SASL mechanism with which this server logs in at the controllers."""
+        self.user = ""
+        """The SASL user of that login, if the properties name it."""
         self.plain_users: dict[str, str] = {}
         """The PLAIN passwords of the controller's listener, by user."""
         self.voters: dict[int, Address] = {}
@@ -106,8 +123,11 @@ class Translation:
         names = split_list(self._required("controller.listener.names").upper())
         self.listener = names[0]
         if len(names) > 1:
-            self.left["controller.listener.names"] = (
-                f"a node has one listener for Kafka, {names[0]}: switch all brokers and tools to that one first"
+            # The broker of a combined server uses the first. Separate brokers have files of their own.
+            notes = self.left if self.is_broker else self.obstacles
+            notes["controller.listener.names"] = (
+                f"a node has one listener for Kafka, {names[0]}: switch all brokers and tools to that one, and write "
+                f"only its name {IN_A_COPY}"
             )
 
     def translate(self, stored: Stored) -> None:
@@ -115,9 +135,10 @@ class Translation:
         self._choose_ids(stored)
         if not self.is_controller:
             return
+        self.protocol = self._protocol()
+        self._access()
         self._place(stored)
-        protocol = self._protocol()
-        self.tables["kafka"] |= {"protocol": protocol, "listener_name": self.listener}
+        self.tables["kafka"] |= {"protocol": self.protocol, "listener_name": self.listener}
         for key, (table, setting) in NUMBERS.items():
             if self._take(key):
                 number = self._number(key)
@@ -131,19 +152,36 @@ class Translation:
                     raise self._fault(f"{key} must be true or false, not {text[:40]}")
                 self.tables.setdefault(table, {})[setting] = text == "true"
         self._broker_properties()
-        self._access(protocol)
-        if protocol.endswith("SSL"):
+        if self.protocol.endswith("SSL"):
             self._tls()
-        mechanism = ""
-        if protocol.startswith("SASL_"):
-            mechanism = self._logins()
-        self._advise_on_the_rest(mechanism)
+        if self.protocol.startswith("SASL_"):
+            self._logins()
+        self._advise_on_the_rest()
+        self._find_obstacles()
 
-    def _advise_on_the_rest(self, mechanism: str) -> None:
-        for key in self._properties:
+    def affects_security(self, key: str) -> bool:
+        """Whether a property is a security setting of the controller, and its listener has no value of its own."""
+        is_overridden = key.startswith(("ssl.", "sasl.")) and self._key_for_listener(key) != key
+        is_setting = property_advice.is_security_setting(key, self.listener, self.protocol, self.mechanism)
+        return is_setting and not is_overridden
+
+    def _find_obstacles(self) -> None:
+        """An obstacle replaces any other advice on its property."""
+        for key in filter(self.affects_security, self.properties):
+            value = self.properties[key]
+            if _PLACEHOLDER.search(value):
+                self.obstacles[key] = _FROM_PROVIDER
+            elif why := property_advice.why_unsupported(key, value):
+                self.obstacles[key] = why
+        for key in self.obstacles:
+            self.taken.discard(key)
+            self.left.pop(key, None)
+
+    def _advise_on_the_rest(self) -> None:
+        for key in self.properties:
             if key in self.taken:
                 continue
-            advice = advice_for(key, self.listener, mechanism)
+            advice = property_advice.advice_for(key)
             if self.is_broker and advice in FOR_BROKERS:
                 self.taken.add(key)  # The broker's new file has it.
             else:
@@ -160,17 +198,16 @@ class Translation:
     # --- reading properties
 
     def _fault(self, what: str) -> ConfigError:
-        return ConfigError([f"{self._source}: {what}"])
+        return ConfigError([f"{self._source}: {line}" for line in (what, *self.warnings)])
 
     def _take(self, key: str) -> str:
         """The value; "" if it is not set, or comes from a provider."""
-        value = self._properties.get(key, "")
-        if key in self._properties:
+        value = self.properties.get(key, "")
+        if key in self.properties:
             self.taken.add(key)
-        if "config.providers" in self._properties and re.search(r"\$\{[^}]*:[^}]*\}", value):
-            self.left[key] = (
-                "its value comes from a config provider: write it into a copy of the file, and translate that"
-            )
+        if _PLACEHOLDER.search(value):
+            if not key.endswith(".password"):  # The commands that convert a store ask for its passwords.
+                self.left[key] = _FROM_PROVIDER
             return ""
         return value
 
@@ -196,7 +233,7 @@ class Translation:
     def _key_for_listener(self, key: str) -> str:
         """The property that applies to the controller's listener."""
         own = f"listener.name.{self.listener.lower()}.{key}"
-        return own if own in self._properties else key
+        return own if own in self.properties else key
 
     def _take_for_listener(self, key: str) -> str:
         return self._take(self._key_for_listener(key))
@@ -269,12 +306,20 @@ class Translation:
         places = {node: list(hosts.values())[:at].count(host) for at, (node, host) in enumerate(hosts.items())}
         peers = {node: str(Address(host, PEER_PORT + places[node])) for node, host in hosts.items()}
         own = places[self.node_id]
+        # Certificates rarely name 127.0.0.1, so a port there has no TLS. A login with a certificate needs TLS, though,
+        # and thus the host's own address. Only then is the port open to the network.
+        line: dict[str, Setting] = {"listen": f"127.0.0.1:{LINE_PORT + own}", "tls": False}
+        if self.protocol == "SSL" and self.requires_login:
+            line = {
+                "listen": str(Address(listen.host, LINE_PORT + own)),
+                "advertised": str(Address(advertised.host, LINE_PORT + own)),
+            }
         data = str(stored.beside / f"yakt-node{self.node_id}") if self.has_combined_voters else self.data
         self.tables |= {
             "cluster": {"id": stored.cluster_id, "voters": [{"id": node, "address": peers[node]} for node in voters]},
             "node": {"id": self.node_id, "data": data},
             "peer": {"listen": str(Address(listen.host, PEER_PORT + own)), "advertised": peers[self.node_id]},
-            "line": {"listen": f"127.0.0.1:{LINE_PORT + own}"},
+            "line": line,
             "kafka": {"listen": str(listen), "advertised": str(advertised)},
         }
         if not stored.cluster_id:
@@ -293,67 +338,65 @@ class Translation:
 
     def _protocol(self) -> str:
         entries = (entry.partition(":") for entry in split_list(self._take("listener.security.protocol.map").upper()))
-        known = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-        default = self.listener if self.listener in known else "PLAINTEXT"
+        default = self.listener if self.listener in PROTOCOLS else "PLAINTEXT"
         protocol = {name.strip(): value.strip() for name, _, value in entries}.get(self.listener, default)
-        if protocol not in known:
-            raise self._fault(f"listener.security.protocol.map: {protocol[:40]} is none of {', '.join(known)}")
+        if protocol not in PROTOCOLS:
+            raise self._fault(f"listener.security.protocol.map: {protocol[:40]} is none of {', '.join(PROTOCOLS)}")
         return protocol
 
     # --- security
 
-    def _access(self, protocol: str) -> None:
+    def _access(self) -> None:
         authorizer = self._take("authorizer.class.name")
         users = [name for one in self._take("super.users").split(";") if (name := one.strip(JAVA_BLANKS))]
         is_open = self._take("allow.everyone.if.no.acl.found").lower() == "true"
-        asks = self._take_for_listener("ssl.client.auth").lower() if protocol == "SSL" else ""
-        refuses_strangers = asks == "requested" and bool(authorizer) and not is_open and "User:ANONYMOUS" not in users
-        is_required = protocol.startswith("SASL_") or asks == "required" or refuses_strangers
-        if not authorizer:  # Kafka then allows every client that can connect to do everything
-            for key in self._properties.keys() & {"super.users", "allow.everyone.if.no.acl.found"}:
-                self.left[key] = "nothing to do: it had no effect without authorizer.class.name"
-            users, is_open = [], is_required
-            if is_required:
-                self.steps.append("Every user may do everything, as before, until ACLs are added: nodes apply them.")
-        elif authorizer != STANDARD_AUTHORIZER:
-            self.left["authorizer.class.name"] = (
-                "nodes decide as Kafka's StandardAuthorizer does: write the rules of this one as ACLs first"
-            )
-        self.tables["access"] = {"required": is_required, "super_users": users, "allow_without_acl": is_open}
-        if authorizer and not is_required and "User:ANONYMOUS" not in users:
-            self.steps.append(
-                "Clients of this listener are not authenticated, so a node checks only what brokers forward: let only "
-                "brokers reach it, or turn logins on."
-            )
-            if not users and not is_open:
-                self.steps.append("Add a user to super_users in [access]: without one, no ACL is checked at all.")
-        if is_required and not protocol.endswith("SSL"):
-            self.steps.append("Add a table [tls]: without it, whoever reaches the port of [peer] can act as a node.")
-        if protocol == "SASL_SSL" and (key := self._key_for_listener("ssl.client.auth")) != "ssl.client.auth":
-            self.left[key] = "on a SASL listener, nodes require a password and do not request a client certificate"
+        asks = self._take_for_listener("ssl.client.auth").lower() if self.protocol == "SSL" else ""
+        refuses_strangers = asks == "requested" and bool(authorizer) and not is_open and ANONYMOUS not in users
+        self.requires_login = self.protocol.startswith("SASL_") or asks == "required" or refuses_strangers
+        if authorizer:
+            self.rules = AccessRules(frozenset(users), is_open)
+        else:  # Kafka then allows every client that can connect to do everything
+            users = []
+            is_open = self.requires_login
+        self.tables["access"] = {"required": self.requires_login, "super_users": users, "allow_without_acl": is_open}
+        for key in ("super.users", "allow.everyone.if.no.acl.found"):
+            restricts = self.properties.get(key, "").lower() not in ("", "true")
+            if restricts and "authorizer.class.name" not in self.properties:
+                self.obstacles[key] = (
+                    "it suggests an authorizer from --override: write Kafka's authorizer.class.name, even if it is "
+                    f"empty, {IN_A_COPY}"
+                )
+        key = f"listener.name.{self.listener.lower()}.ssl.client.auth"  # With SASL, Kafka needs this prefix.
+        if self.protocol == "SASL_SSL" and self._take(key).lower() == "required":
+            self.obstacles[key] = f"with SASL, nodes require a password, but no client certificate. {TO_ACCEPT}"
 
     def _tls(self) -> None:
         name = f"node{self.node_id}"
-        keystore = self._store("keystore", f"{name}.pem", "-nodes")
+        keystore = self._store("keystore", f"{name}.pem", "-clcerts -nodes", "-cacerts -nokeys")
         self.tables["tls"] = {
             "certificate": keystore,
             "key": keystore,
             "authorities": self._store("truststore", f"{name}-authorities.pem", "-nokeys"),
         }
+        key = self._key_for_listener("ssl.endpoint.identification.algorithm")
+        if not self._take(key) and key in self.properties:
+            self.left[key] = "nodes and yakt always check host names, so the certificate has to name its host"
+            self.checked.add(key)
         key = self._key_for_listener("ssl.principal.mapping.rules")
         if (rules := self._take(key)) not in ("", "DEFAULT"):
             self.tables["tls"]["principal"] = rules
             try:
                 check_rules(rules)
             except ValueError as exc:
-                self.left[key] = f"change principal of [tls]: {exc}"
+                self.obstacles[key] = f"{exc}: write equivalent rules {IN_A_COPY}"
 
-    def _store(self, store: str, converted: str, option: str) -> str:
+    def _store(self, store: str, converted: str, *selections: str) -> str:
         """The file with what a keystore or truststore has. Any other than a plain PEM file has to be converted."""
         key = self._key_for_listener(f"ssl.{store}.location")
         location, kind = self._take(key), self._take_for_listener(f"ssl.{store}.type").upper() or "JKS"
         self._take_for_listener(f"ssl.{store}.password")
-        is_locked = store == "keystore" and bool(self._take_for_listener("ssl.key.password"))
+        self._take(password_key := self._key_for_listener("ssl.key.password"))
+        is_locked = store == "keystore" and bool(self.properties.get(password_key))
         parts = ("key", "certificate.chain") if store == "keystore" else ("certificates",)
         inline = [one for part in parts if self._take(one := self._key_for_listener(f"ssl.{store}.{part}"))]
         if location and kind == "PEM" and not is_locked:
@@ -372,51 +415,57 @@ class Translation:
                 f"its key is encrypted: {private}(openssl pkey -in {file}; "
                 f"sed -n '/BEGIN CERT/,/END CERT/p' {file}) > {converted}"
             )
+        elif kind == "PKCS12":
+            self.left[key] = f"nodes read PEM files: {private}{pkcs12_command(file, converted, *selections)}"
         else:
-            copy = file if kind == "PKCS12" else f"{converted}.p12"
-            keytool = f"keytool -importkeystore -srckeystore {file} -destkeystore {copy} -deststoretype PKCS12; "
-            # OpenSSL 3 needs -legacy for the ciphers of older JDKs, but OpenSSL 1 and LibreSSL reject that option.
-            openssl = f"openssl pkcs12 -in {copy} {option} -out {converted}"
-            convert = f"{'' if copy == file else keytool}{openssl} || {openssl} -legacy"
-            self.left[key] = f"nodes read PEM files: {private}{convert}"
+            # The copy needs no secret password, because it has the same mode as the unencrypted result.
+            copy = f"{converted}.p12"
+            convert = pkcs12_command(f"{copy} -passin pass:temporary", converted, *selections)
+            self.left[key] = (
+                f"nodes read PEM files: {private}keytool -importkeystore -srckeystore {file} -destkeystore {copy} "
+                f"-deststoretype PKCS12 -deststorepass temporary -noprompt && {convert} && rm {copy}"
+            )
         return converted
 
-    def _logins(self) -> str:
-        """Advise on SASL, and return the mechanism with which this server logs in at the controllers."""
+    def _logins(self) -> None:
         key = self._key_for_listener("sasl.enabled.mechanisms")
-        mechanisms = split_list(self._take(key).upper() or "GSSAPI")
-        default = "GSSAPI" if "GSSAPI" in mechanisms else mechanisms[0]
-        used = self._take("sasl.mechanism.controller.protocol").upper() or default
-        others = [one for one in mechanisms if one != "PLAIN" and not one.startswith("SCRAM-")]
-        if used in others:
-            self.left[key] = (
-                f"nodes do not support {' or '.join(others)}: switch brokers and tools to SCRAM or PLAIN first"
-            )
-            self.checked.add(key)
-            self.obstacles.append(
-                f"the servers log in at {self.listener} with {used}, which nodes do not support: switch that listener "
-                "and sasl.mechanism.controller.protocol to SCRAM or PLAIN. Listeners for clients need no change"
+        chosen = self._take("sasl.mechanism.controller.protocol").upper()
+        enabled = split_list(self._take(key).upper() or chosen or "GSSAPI")
+        self.mechanism = chosen or ("GSSAPI" if "GSSAPI" in enabled else enabled[0])
+        # The file of a dedicated controller does not say which of the enabled mechanisms the brokers use.
+        in_use = {self.mechanism} if self.is_broker else {self.mechanism, *enabled}
+        others = {one for one in (*enabled, *in_use) if one != "PLAIN" and not one.startswith("SCRAM-")}
+        if refused := " or ".join(sorted(others & in_use)):
+            self.obstacles[key] = (
+                f"servers may log in at {self.listener} with {refused}, which nodes do not support: limit that "
+                "listener and sasl.mechanism.controller.protocol to SCRAM or PLAIN. Other listeners need no change"
             )
         elif others:
             self.left[key] = (
-                f"{NOTHING_TO_DO} if all brokers log in at the controllers with {used}: their clients can keep "
-                f"{' and '.join(others)}, but tools with --bootstrap-controller cannot"
+                f"{NOTHING_TO_DO} if all brokers log in at the controllers with {self.mechanism}: their clients can "
+                f"keep {' and '.join(sorted(others))}, but tools with --bootstrap-controller cannot"
             )
-        prefix = f"listener.name.{self.listener.lower()}."
-        for bits in (256, 512):
-            self._take(f"{prefix}scram-sha-{bits}.sasl.jaas.config")
-        if "PLAIN" in mechanisms:
-            self._plain_logins(f"{prefix}plain.sasl.jaas.config")
-        return used
+        for mechanism in dict.fromkeys((*enabled, self.mechanism)):
+            key = f"listener.name.{self.listener.lower()}.{mechanism.lower()}.sasl.jaas.config"
+            options = jaas_options(self._take(key))
+            if mechanism == self.mechanism:
+                self.user = options.get("username", "")
+            if mechanism == "PLAIN":
+                self._plain_logins(key, options, is_in_use="PLAIN" in in_use)
 
-    def _plain_logins(self, key: str) -> None:
-        options = jaas_options(self._take(key))
+    def _plain_logins(self, key: str, options: Mapping[str, str], *, is_in_use: bool) -> None:
         self.plain_users = {name.removeprefix("user_"): options[name] for name in options if name.startswith("user_")}
+        if self.mechanism == "PLAIN" and self.user:
+            self.plain_users.setdefault(self.user, options.get("password", ""))
         if users := ", ".join(self.plain_users):
             self.checked.add(key)
+        elif is_in_use:
+            self.obstacles[key] = (
+                "the PLAIN users are not known, and each needs a SCRAM credential: write the PlainLoginModule entry of "
+                f"the JAAS file as this property {IN_A_COPY}"
+            )
         self.left[key] = (
             f"nodes check PLAIN against SCRAM credentials. Before the controllers stop, give "
             f"{users or 'each user of the JAAS file'} the same password as one: kafka-configs.sh --bootstrap-server "
             "BROKER --alter --entity-type users --entity-name USER --add-config 'SCRAM-SHA-256=[password=PASSWORD]'"
         )
-        self.steps.append("Every user with a SCRAM credential can log in at a node, and may do what its ACLs allow.")

@@ -5,6 +5,7 @@
 """
 
 import os
+import ssl
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -17,14 +18,13 @@ from yakt.config.file import parse_config, read_text
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.image.image import MetadataImage
-from yakt.image.lookups import scram_credentials
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.metadata.config_keys import split_list
 from yakt.metadata.rows import BROKER_CONFIG
-from yakt.metadata.scram import is_password
+from yakt.net.certificates import principal_of
 from yakt.net.chain import time_problem
-from yakt.net.pem_files import CredentialsError
-from yakt.ops.setup import dry_start
+from yakt.net.pem_files import CredentialsError, certificates_in
+from yakt.ops.setup import dry_start, security_checks
 from yakt.ops.setup.combined import listener_name
 from yakt.ops.setup.kafka_server import KafkaServer
 from yakt.storage.format import NO_DATA
@@ -34,7 +34,7 @@ _CANNOT_START = "the node cannot start with the file yet"
 
 @attrs.define
 class Findings:
-    """A migration would fail because of `obstacles`. The operator has to judge the `warnings`."""
+    """A migration would fail, or weaken security, because of `obstacles`. The operator has to judge the `warnings`."""
 
     obstacles: list[str] = attrs.Factory(list)
     warnings: list[str] = attrs.Factory(list)
@@ -42,19 +42,24 @@ class Findings:
 
 def check_migration(server: KafkaServer, node_file: Path) -> Findings:
     """Check whether the node of this file can replace the server's controller."""
-    findings = Findings([*server.translation.obstacles, *_metadata_obstacles(server)])
+    translation = server.translation
+    of_properties = [f"{key}: {why}" for key, why in translation.obstacles.items()]
+    findings = Findings([*of_properties, *_metadata_obstacles(server)], list(translation.warnings))
     try:
         config = parse_config(read_text(node_file), str(node_file))
     except ConfigError as exc:
         findings.obstacles += [f"{_CANNOT_START}: {problem}" for problem in exc.problems]
         return findings
-    _check_certificate(config, findings)
+    findings.warnings += [*dry_start.start_warnings(config), *security_checks.security_warnings(translation, config)]
+    findings.obstacles += security_checks.file_obstacles(translation, config)
+    principal = _check_certificate(config, findings)
     findings.obstacles += _id_obstacles(server, config)
     if server.translation.has_combined_voters:
         _check_new_directory(server, config.node.data, findings)
     elif not dry_start.owner_of(config.node.data) and server.image is not None:
         findings.obstacles.append(f"{config.node.data} has no metadata: set `data` in [node] to {server.log_dirs[0]}")
     if server.image is not None:  # Otherwise, this is probably not the node's machine.
+        findings.obstacles += security_checks.access_obstacles(translation, config, server.image, principal)
         findings.obstacles += [
             one for one in dry_start.data_problems(config, node_file) if one not in findings.obstacles
         ]
@@ -72,21 +77,9 @@ def _metadata_obstacles(server: KafkaServer) -> Iterator[str]:
         return
     yield from unsupported_features(feature_levels(image))
     yield from obstacles_in(image)
-    yield from _password_obstacles(server, image)
+    yield from security_checks.log_obstacles(server.translation, image)
     if server.translation.is_broker:
         yield from _dynamic_listeners(server, image)
-
-
-def _password_obstacles(server: KafkaServer, image: MetadataImage) -> Iterator[str]:
-    """Name the PLAIN users of the controller's listener who could not log in at a node."""
-    for user, password in server.translation.plain_users.items():
-        credentials = scram_credentials(image, user)
-        if not any(is_password(password, credential) for credential in credentials):
-            has = "a SCRAM credential with another password" if credentials else "no SCRAM credential"
-            yield (
-                f"the PLAIN user {user} has {has}, and could not log in at a node: use kafka-configs.sh to give it "
-                "one with its PLAIN password"
-            )
 
 
 def _dynamic_listeners(server: KafkaServer, image: MetadataImage) -> Iterator[str]:
@@ -116,14 +109,15 @@ def _id_obstacles(server: KafkaServer, config: Config) -> Iterator[str]:
         yield f"node {node_id} has the id of a registered broker: {advice}"
 
 
-def _check_certificate(config: Config, findings: Findings) -> None:
+def _check_certificate(config: Config, findings: Findings) -> str | None:
+    """Return the principal of the node's certificate, if it has one that can be read."""
     if config.tls is None:
-        return
+        return None
     try:
         certificate = files_of(config.tls).read()
     except CredentialsError as exc:
         findings.obstacles.append(f"{_CANNOT_START}: {exc} @ $.tls.{exc.part}")
-        return
+        return None
     if refusal := peers_problem(config, certificate, {}):
         findings.obstacles.append(
             f"{refusal}. Nodes always check each other's host, and ignore the CN: have a certificate issued with the "
@@ -133,7 +127,13 @@ def _check_certificate(config: Config, findings: Findings) -> None:
     if problem := time_problem(certificate.chain, now):
         is_valid = all(link.begins_at <= now < link.expires_at for link in certificate.chain)
         (findings.warnings if is_valid else findings.obstacles).append(problem)
-    findings.warnings += clients_problems(config, certificate).values()
+    for host, refusal in clients_problems(config, certificate).items():
+        if config.line.tls and host == config.line.advertised.host:
+            findings.obstacles.append(f"yakt could not reach the node, not even for a rollback: {refusal}")
+        else:
+            findings.warnings.append(refusal)
+    chain = certificates_in(config.tls.certificate)
+    return principal_of(ssl.PEM_cert_to_DER_cert(chain[0]), config.tls.principal) if chain else None
 
 
 def _check_new_directory(server: KafkaServer, data: Path, findings: Findings) -> None:

@@ -15,6 +15,7 @@ def for_controller(server: KafkaServer, node_file: Path) -> Iterator[str]:
     yield from _check(server, node_file)
     yield "2. Stop all controllers, save a copy of their directories, and start all nodes:"
     yield _command("yakt serve", node_file)
+    yield from _look(server, 3)
 
 
 def for_combined_quorum(server: KafkaServer, node_file: Path, broker_file: Path) -> Iterator[str]:
@@ -39,6 +40,7 @@ def for_combined_quorum(server: KafkaServer, node_file: Path, broker_file: Path)
         yield from _start_broker(server, broker_file)
     else:
         yield "6. Start the brokers, as their own steps say. This controller stays stopped."
+    yield from _look(server, 7)
     yield f"Keep {server.file} for a rollback, which needs a restore too. Never put the old metadata logs back."
     if server.stored.voters:
         yield f"After a rollback, the quorum is static: controller.quorum.voters={format_voters(translation.voters)}"
@@ -56,10 +58,26 @@ def _check(server: KafkaServer, node_file: Path) -> Iterator[str]:
     yield _command("yakt check-config", node_file, "--from-kafka", server.file)
 
 
+def _look(server: KafkaServer, step: int) -> Iterator[str]:
+    """The server's own login may act as a broker, and may therefore save the backup for a rollback."""
+    translation = server.translation
+    line = translation.tables["line"]
+    variables = [f"YAKT_SERVER={line.get('advertised', line['listen'])}"]
+    if translation.mechanism:
+        variables.append(f"YAKT_USER={translation.user or 'USER'}")
+    elif translation.requires_login:
+        tls = translation.tables["tls"]
+        variables += [f"YAKT_CA={tls['authorities']}", f"YAKT_CERT={tls['certificate']}"]
+    yield f"{step}. Check that no broker is fenced. All later yakt commands need these variables too:"
+    yield _command("export", *variables)
+    yield _command("yakt broker", "list")
+
+
 def _start_broker(server: KafkaServer, broker_file: Path) -> Iterator[str]:
     away = server.stored.beside / f"metadata-before-yakt-{server.translation.server_id}"
     yield _command("mv", server.log_dirs[0] / LOG_DIRECTORY, away)
     yield _command("kafka-server-start.sh", broker_file)
+    yield "   Keep the server's KAFKA_OPTS, and any --override options for security."
 
 
 def _command(program: str, *words: object) -> str:

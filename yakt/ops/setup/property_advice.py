@@ -1,11 +1,14 @@
 """What to do about a property of Kafka's that has no equivalent in a node's configuration. Pure."""
 
 import re
+from collections.abc import Iterator, Mapping
 
 from yakt.metadata.broker_keys import HARMLESS_KEYS
 
 NOTHING_TO_DO = "nothing to do"
 """How advice starts if the property does not affect the migration."""
+IN_A_COPY = "into a copy of the properties, and translate that"
+TO_ACCEPT = "To migrate without it, remove it from a copy of the properties, and use that copy only for the check"
 _NOT_NEEDED = f"{NOTHING_TO_DO}: the listener for brokers does not need it"
 _TUNING = f"{NOTHING_TO_DO}: it is for brokers, or tunes Kafka's own server"
 _TOPIC_DEFAULT = (
@@ -18,10 +21,7 @@ FOR_BROKERS = frozenset({_NOT_NEEDED, _TUNING, _TOPIC_DEFAULT})
 _ADVICE = {
     r".*\.policy\.class\.name": "nodes do not run policy plugins, so requests that this policy rejects will be "
     "accepted: write its rules as [[controller.topic_policies]] (docs/policies.md)",
-    r"principal\.builder\.class": "a principal is the login name, or is derived from the certificate by `principal` in "
-    "[tls]: check that ACLs and super users have these names",
     r"client\.quota\.callback\.class": "nodes enforce only the quotas of QUOTA SET",
-    r"delegation\.token\..*": "nodes do not issue or renew delegation tokens: give their users passwords first",
     r"(kafka\.)?metrics?\..*": "nodes have /metrics for Prometheus instead: add a table [http]",
     r"config\.providers.*": "nodes do not support config providers: write the actual values where a line of this "
     "report asks for them",
@@ -30,29 +30,79 @@ _ADVICE = {
     r"max\.connection.*": "nodes have limits of their own; QUOTA SET connection_creation_rate limits an address",
     r"connections\.max\.reauth\.ms": "nothing to do: a login ends when its password changes, and a broker's "
     "when its credential is deleted",
-    r"ssl\.(cipher\.suites|enabled\.protocols|protocol)": "nodes support TLS 1.2 and 1.3, with the ciphers of OpenSSL",
-    r".*callback\.handler\.class|sasl\.(kerberos|oauthbearer)\..*": "nodes know only the passwords of SCRAM SET: give "
-    "each user one, and let it log in with SCRAM or PLAIN",
     r"(ssl|sasl)\..*": _NOT_NEEDED,
     r"(log\.|message\.max\.bytes|compression\.).*": _TOPIC_DEFAULT,
 }
 """Advice for a property that is not converted. The first pattern that matches its name applies."""
+_UNSUPPORTED = {
+    r"authorizer\.class\.name=(?!org\.apache\.kafka\.metadata\.authorizer\.StandardAuthorizer$).+": "nodes decide "
+    "as Kafka's StandardAuthorizer does: write this plug-in's rules as ACLs, and switch Kafka to that authorizer",
+    r"principal\.builder\.class=(?!org\.apache\.kafka\..*\.DefaultKafkaPrincipalBuilder$).+": "nodes run no "
+    "principal builder, and cannot read principals that brokers forward in a format of its own: switch Kafka to "
+    f"ssl.principal.mapping.rules. {TO_ACCEPT}",
+    r"sasl\.(login|\w+\.callback\.handler)\.class=.+": "nodes run no plug-in, and know only SCRAM credentials: give "
+    f"each user of the controller listener one. {TO_ACCEPT}",
+    r"delegation\.token\.\w+\.key=.+": f"nodes do not issue, renew or revoke delegation tokens. {TO_ACCEPT}",
+    r"ssl\.(cipher\.suites=|enabled\.protocols=(?!.*TLSv1\.2)).+": "nodes always accept TLS 1.2 and 1.3, with "
+    f"Python's default ciphers. {TO_ACCEPT}",
+    r"(security\.providers|ssl\.(provider|engine\.factory\.class|\w+manager\.algorithm))=(?!(PKIX|SunX509)$).+": (
+        f"nodes use OpenSSL, and trust every certificate of the CAs in [tls]. {TO_ACCEPT}"
+    ),
+}
+"""Why a security setting is an obstacle, by a pattern for `name=value`."""
+_OF_ACCESS = re.compile(
+    r"authorizer\.class\.name|super\.users|allow\.everyone\.if\.no\.acl\.found|listener\.security\.protocol\.map"
+    r"|principal\.builder\.class|security\.providers|delegation\.token\.\w+\.key"
+)
+"""The security settings that matter with any protocol. A broker forwards the principals of all its listeners."""
+_PLATFORMS = {
+    r"strimzi|controlplane-9090": "Strimzi's operator, which would put Kafka's controllers back",
+    r"/bitnami/": "Bitnami's chart, whose pods cannot run nodes",
+    r"\bconfluent\.(?!support\.)": "Confluent Server, whose metadata and plug-ins nodes do not know",
+}
 _PREFIXED = re.compile(
     r"(?:listener\.name\.(?P<listener>[^.]*)\.(?:(?:plain|scram-sha-\d+|gssapi|oauthbearer)\.)?)?(?P<name>.*)",
     re.DOTALL,
 )
 
 
-def advice_for(key: str, listener: str, mechanism: str) -> str:
-    """Advice for a property. Brokers log in at the controller's `listener` with `mechanism`; "" means no SASL."""
+def _split(key: str) -> tuple[str | None, str]:
+    """The listener in a key's prefix, and the name without the prefix."""
     parts = _PREFIXED.fullmatch(key)
     assert parts is not None
-    name = parts["name"]
-    is_for_other_listener = parts["listener"] not in (None, listener.lower())
-    if name.startswith(("sasl.", "ssl.")) and is_for_other_listener:
-        return _NOT_NEEDED
-    if name.startswith("sasl.") and not _concerns(key, mechanism):
-        return _NOT_NEEDED  # Brokers authenticate their clients themselves, and forward only the principal.
+    return parts["listener"], parts["name"]
+
+
+def is_security_setting(key: str, listener: str, protocol: str, mechanism: str) -> bool:
+    """Whether a property decides who gets in at the controller's `listener`, or what a user may do. The password of a
+    store does not. Brokers log in there with `mechanism`; "" means no SASL.
+    """
+    prefix, name = _split(key)
+    if _OF_ACCESS.fullmatch(name):
+        return True
+    if prefix not in (None, listener.lower()):
+        return False  # Brokers authenticate their clients themselves, and forward only the principal.
+    if name.startswith("ssl."):
+        return protocol.endswith("SSL") and not name.endswith(".password")
+    return name.startswith("sasl.") and _concerns(key, mechanism)
+
+
+def why_unsupported(key: str, value: str) -> str | None:
+    """Why a node cannot do what this security setting asks for; None if it can."""
+    _, name = _split(key)
+    return next((why for form, why in _UNSUPPORTED.items() if re.fullmatch(form, f"{name}={value}", re.DOTALL)), None)
+
+
+def platform_warnings(properties: Mapping[str, str]) -> Iterator[str]:
+    """Name the platforms from which no cluster can migrate. The signs also occur with mere images and libraries."""
+    for sign, platform in _PLATFORMS.items():
+        if keys := [key for key, value in properties.items() if re.search(sign, f"{key}={value}".lower())]:
+            yield f"{keys[0]} suggests {platform}: if so, this cluster cannot migrate (docs/moving.md)"
+
+
+def advice_for(key: str) -> str:
+    """Advice for a property that is neither converted nor an obstacle."""
+    _, name = _split(key)
     for pattern, advice in _ADVICE.items():
         if re.fullmatch(pattern, name):
             return advice

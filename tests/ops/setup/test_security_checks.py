@@ -1,0 +1,269 @@
+"""A security setting carries over or is an obstacle, whether it is in the file, comes from a provider, or is only
+visible in the log.
+"""
+
+import hashlib
+import re
+import shlex
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.support.kafka_directories import UUID, with_log
+from tests.support.polling import eventually
+from yakt.lab.dev.own_command import yakt_command
+from yakt.metadata import records as r
+from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS
+from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
+from yakt.metadata.scram import stored_key_of
+from yakt.ops.setup import kafka_properties
+from yakt.ops.setup.kafka_server import read_server
+from yakt.storage import format as fmt
+
+AUTHORIZER = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"
+SUPER = "super.users=User:admin;User:CN=node;User:ANONYMOUS\n"
+OPEN = "allow.everyone.if.no.acl.found=true\n"
+JAAS = "listener.name.ctrl.plain.sasl.jaas.config"
+LOGIN = f"{JAAS}=Module required username=admin password=hunter2;\n"
+SASL = "listener.security.protocol.map=CTRL:SASL_SSL\nsasl.enabled.mechanisms=PLAIN\n"
+SECURED = SASL + LOGIN + AUTHORIZER + SUPER
+SSL = "listener.security.protocol.map=CTRL:SSL\n"
+MTLS = f"{SSL}ssl.client.auth=required\n"
+SCRAM = "sasl.enabled.mechanisms=SCRAM-SHA-256\n"
+KEY = stored_key_of(hashlib.pbkdf2_hmac("sha256", b"hunter2", b"salt", 4096), 1)
+ADMIN = r.UserScramCredentialRecord("admin", 1, b"salt", KEY, KEY, 4096)
+WITH_TLS = r.RegisterControllerRecord(1, UUID, False, (r.ControllerEndpoint("CTRL", "k1", 1, 1),), ())
+
+
+def acl(principal="User:alice", host="*"):
+    operation = OPERATIONS["CLUSTER_ACTION"]
+    return r.AccessControlEntryRecord(UUID, CLUSTER_TYPE, CLUSTER_NAME, LITERAL, principal, host, operation, ALLOW)
+
+
+def write_quorum_state():
+    state = fmt.QuorumState(1, None, None, None, data_version=0)
+    Path("data", fmt.QUORUM_STATE).write_bytes(fmt.format_quorum_state(state))
+
+
+@pytest.fixture(scope="module")
+def stores(root):
+    issued = root.issue("k1", "localhost")
+    issued.key.write_text(issued.key.read_text() + issued.pem.read_text())
+    files = {"keystore": issued.key, "truststore": root.pem}
+    return "".join(f"ssl.{store}.type=PEM\nssl.{store}.location={file}\n" for store, file in files.items())
+
+
+@pytest.fixture
+def check(machine, stores):
+    """Translates the properties anew, and checks the result."""
+
+    def run(properties, status):
+        for file in (*Path().glob("*.toml"), *Path().glob("broker*")):
+            file.unlink()
+        assert ("there are obstacles" in machine.translate(stores + properties)) == bool(status)
+        told = machine.check(status)
+        assert "hunter2" not in told
+        return told
+
+    machine.log(ADMIN)
+    return run
+
+
+CARRIES_OVER = r"""
+super\.users | allow\.everyone.* | ssl\.(key|trust)store\.(?!password).* | ssl\.client\.auth
+| ssl\.endpoint\.identification\.algorithm
+"""
+ADMITS_NOBODY = r"""
+ssl\.(protocol|allow\..*|secure\.random\..*)
+| sasl\.(jaas\.config|login\.\w+\.(?!handler).*|server\.max\..*|.*inter\.broker.*)
+"""
+NEVER_NEEDED = r"""
+ssl\.\w+\.password | sasl\.(kerberos|oauthbearer)\..* | delegation\..*\.ms | security\.inter\.broker\.protocol
+"""
+
+
+def test_every_security_property_of_kafka_is_classified(machine, stores):
+    def is_obstacle(key, value):
+        Path("other").write_text(f"{text}{key}={value}\n")
+        return bool(read_server(Path("other")).translation.obstacles)
+
+    machine.translate(stores + SECURED)
+    text = Path("server.properties").read_text()
+    of_kafka = filter(
+        re.compile("ssl|sasl|security|authorizer|principal|delegation").match, {*STATIC_KEYS, *DYNAMIC_KEYS}
+    )
+    for key in (*of_kafka, "super.users", "allow.everyone.if.no.acl.found"):
+        is_harmless = re.fullmatch(f"{CARRIES_OVER}|{ADMITS_NOBODY}|{NEVER_NEEDED}", key, re.VERBOSE)
+        for prefix in ("", "listener.name.ctrl.") if key.startswith("ssl.") else ("",):
+            assert is_obstacle(prefix + key, "other") == (not is_harmless), key
+            assert is_obstacle(prefix + key, "${env:X}") == (not re.fullmatch(NEVER_NEEDED, key, re.VERBOSE)), key
+
+
+@pytest.mark.parametrize(
+    ("key", "harmless", "harmful"),
+    [
+        ("listener.security.protocol.map", "CTRL:SASL_SSL", "${env:MAP}"),
+        ("super.users", "User:admin", "User:admin;${file:a:b}"),
+        ("allow.everyone.if.no.acl.found", "false", "${OPEN}"),
+        (JAAS, "M required user_admin=hunter2;", 'M required user_admin="${file:a:b}";'),
+        (JAAS, "M required user_admin=hunter2;", "M required user_admin=other;"),
+        (JAAS, "M required user_admin=hunter2;", "M required user_admin=hunter2 user_bob=hunter2;"),
+        ("listener.name.ctrl.ssl.client.auth", "requested", "required"),
+        ("listener.name.ctrl.plain.sasl.server.callback.handler.class", "", "my.Ldap"),
+        ("listener.name.client.principal.builder.class", "org.apache.kafka.x.DefaultKafkaPrincipalBuilder", "my.Own"),
+        ("ssl.enabled.protocols", "TLSv1.3,TLSv1.2", "TLSv1.3"),
+        ("ssl.trustmanager.algorithm", "PKIX", "Spiffe"),
+        ("sasl.enabled.mechanisms", "SCRAM-SHA-256", "SCRAM-SHA-512"),
+    ],
+)
+def test_the_value_decides_whether_a_property_is_an_obstacle(check, key, harmless, harmful):
+    check(f"{SECURED}{key}={harmless}\n", 0)
+    check(f"{SECURED}{key}={harmful}\n", 5)
+
+
+def test_settings_that_the_node_does_not_need_may_be_unknown(check):
+    keys = ("ssl.truststore.password", "listener.name.client.ssl.keystore.location", "ssl.cipher.suites")
+    unknown = "".join(f"{key}=${{env:X}}\n" for key in keys)
+    assert "not checked" not in check(f"{SECURED}{unknown}listener.name.ctrl.ssl.cipher.suites=\n", 0)
+
+
+@pytest.mark.parametrize(
+    ("written", "records", "words", "missing"),
+    [
+        ("", [acl()], "name no authorizer", AUTHORIZER + SUPER),
+        (SASL + LOGIN, [acl()], "name no authorizer", AUTHORIZER + SUPER),
+        (SUPER, [], "suggests an authorizer", "authorizer.class.name=\n"),
+        (AUTHORIZER, [], "would enforce no ACL", SUPER),
+        (SASL + LOGIN + AUTHORIZER, [], "User:admin act as a broker", OPEN),
+        (SASL + SCRAM + AUTHORIZER, [], "User:admin act as a broker", SUPER),
+        (SASL, [], "PLAIN users are not known", LOGIN),
+        ("", [WITH_TLS], "does not use PLAINTEXT", SSL),
+        (SSL + AUTHORIZER + OPEN, [acl("User:CN=node")], "unauthenticated clients", MTLS),
+        (
+            MTLS + AUTHORIZER,
+            [acl("User:node", "10.0.0.1")],
+            "CN=node act",
+            "ssl.principal.mapping.rules=RULE:CN=(.*)/$1/",
+        ),
+        (
+            SECURED,
+            [acl("Group:ops")],
+            "suggests a plug-in",
+            "principal.builder.class=org.apache.kafka.x.DefaultKafkaPrincipalBuilder",
+        ),
+        (SSL, [r.ConfigRecord(4, "1", "ssl.client.auth", "required")], "is a dynamic config", MTLS),
+    ],
+    ids=range(12),
+)
+def test_a_setting_from_elsewhere_is_an_obstacle_until_it_is_written(machine, check, written, records, words, missing):
+    machine.log(ADMIN, *records)
+    assert words in check(written, 5)
+    check(written + missing, 0)
+
+
+@pytest.mark.parametrize("roles", ["controller", "broker,controller"])
+def test_super_users_of_the_node_make_up_for_a_missing_authorizer_only_without_a_broker(machine, check, roles):
+    with_log(Path("data"), 1, acl())
+    assert "name no authorizer" in check(f"process.roles={roles}", 5)
+    [file] = Path().glob("*.toml")
+    file.write_text(file.read_text().replace("super_users = []", 'super_users = ["User:admin"]'))
+    write_quorum_state()
+    machine.check(0 if roles == "controller" else 5)
+
+
+def test_delegation_tokens_in_the_log_are_an_obstacle(machine, check):
+    machine.log(r.DelegationTokenRecord("User:a", "User:a", (), 1, 2, 2, "id"))
+    assert "expire the tokens" in check("", 5)
+
+
+def test_brokers_may_use_any_mechanism_or_listener_that_a_dedicated_controller_enables(check):
+    mixed = f"{SECURED}sasl.mechanism.controller.protocol=PLAIN\nsasl.enabled.mechanisms=PLAIN,GSSAPI\n"
+    check(mixed, 0)
+    with_log(Path("data"), 1, ADMIN)
+    assert "with GSSAPI" in check(f"{mixed}process.roles=controller\n", 5)
+    assert "obstacle: controller.listener" in check("process.roles=controller\ncontroller.listener.names=CTRL,B\n", 5)
+
+
+def test_a_listener_that_only_brokers_reach_can_be_accepted_without_a_new_super_user(machine, check):
+    machine.log(acl("User:ANONYMOUS"))
+    assert "only for this check" in check(f"{AUTHORIZER}super.users=User:admin", 5)
+    Path("copy").write_text(Path("server.properties").read_text() + ";User:ANONYMOUS")
+    machine.run("check-config node3001.toml --from-kafka copy", 0)
+
+
+@pytest.mark.parametrize(
+    ("properties", "old", "new", "words"),
+    [
+        (MTLS, "required = true", "required = false", "set required = true"),
+        ("", "required = false", "required = true", "set required = false"),
+        (SECURED, "acl = false", "acl = true", "set allow_without_acl = false"),
+        (SECURED, "CN=node", "other", "add User:CN=node to"),
+        (SECURED, "SASL_SSL", "SASL_PLAINTEXT", 'set protocol = "SASL_SSL"'),
+        (MTLS, "[tls]", '[tls]\nprincipal = "cn"', "differs from ssl.principal"),
+        (SECURED, "tls = false", "", "yakt could not reach the node"),
+    ],
+    ids=range(7),
+)
+def test_the_file_of_the_node_is_judged_as_it_is_now(machine, check, properties, old, new, words):
+    check(properties, 0)
+    file = Path("node3001.toml")
+    file.write_text(file.read_text().replace(old, new))
+    assert words in machine.check(5)
+
+
+def test_all_warnings_of_the_ordinary_check_are_shown(machine, check):
+    told = check(SECURED.replace("SASL_SSL", "SASL_PLAINTEXT") + "listeners=CTRL://:9093\n", 0)
+    ordinary = machine.run("check-config node3001.toml", 0).splitlines()[1:]
+    assert all(line.partition(": ")[2] in told for line in ordinary if "$.kafka.listen" not in line)
+    for words in ("ports are open to all", "[peer] needs no login", "with a SCRAM credential", "see to the warnings"):
+        assert words in told
+
+
+@pytest.mark.parametrize(
+    ("line", "name"),
+    [
+        ("config.providers=strimzienv", "Strimzi"),
+        ("logs.dir=/opt/bitnami/kafka/logs", "Bitnami"),
+        ("confluent.balancer.enable=true", "Confluent Server"),
+    ],
+)
+def test_a_platform_that_cannot_migrate_is_named_even_if_its_file_is_a_template(machine, check, line, name):
+    assert f"suggests {name}" in check(line, 0)
+    assert f"suggests {name}" in machine.translate(f"{line}\nnode.id=${{ID}}", status=1)
+
+
+@contextmanager
+def migrated(machine, properties, *records):
+    """Run the node that replaces a single dedicated controller. Yields the printed instructions."""
+    with_log(Path("data"), 1, *records)
+    write_quorum_state()
+    address = f"localhost:{kafka_properties.PEER_PORT + 300}"
+    own = f"process.roles=controller\nlisteners=CTRL://{address}\ncontroller.quorum.voters=1@{address}\n"
+    told = machine.translate(own + properties)
+    with open("log", "w") as log, subprocess.Popen(yakt_command("serve", "node1.toml"), stderr=log) as node:
+        try:
+            eventually(Path("log").read_text, lambda text: " serving: " in text or node.poll() is not None)
+            assert node.poll() is None, Path("log").read_text()
+            yield told
+        finally:
+            node.kill()
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.parametrize("listener", [SSL, MTLS], ids=["TLS", "mTLS"])
+def test_the_printed_variables_reach_a_node_whose_certificate_names_only_its_host(machine, stores, listener):
+    with migrated(machine, stores + listener + AUTHORIZER + SUPER, acl()) as told:
+        export = re.search("export .*", told)[0]
+        assert ("127.0.0.1" in export) == (listener == SSL)
+        subprocess.run(f"{export}; {shlex.join(yakt_command('snapshot', 'save', 'backup'))}", shell=True, check=True)
+    assert "enforces none" not in Path("log").read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_node_warns_of_acls_that_it_does_not_enforce(machine):
+    with migrated(machine, "", acl()):
+        eventually(Path("log").read_text, lambda text: "has ACLs, but this node enforces none" in text)

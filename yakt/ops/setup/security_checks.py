@@ -1,0 +1,130 @@
+"""Compares who may do what before and after a migration. Pure.
+
+The properties file is not the whole truth: `--override`, dynamic configs and JAAS files add to it. So these checks
+also look for signs of such settings in the metadata log. They judge the node's file as it is now, because it may have
+been edited, or translated from another copy of the properties.
+"""
+
+from collections.abc import Iterator
+
+from yakt.config.exposure import enforces_acls
+from yakt.config.settings import Config
+from yakt.image.access import AccessRules
+from yakt.image.image import MetadataImage
+from yakt.image.lookups import scram_credentials
+from yakt.metadata.permissions import on_cluster
+from yakt.metadata.rows import BROKER_CONFIG, PROTOCOLS
+from yakt.metadata.scram import SCRAM_MECHANISMS, is_password
+from yakt.ops.setup.kafka_properties import ANONYMOUS, Translation
+from yakt.ops.setup.property_advice import IN_A_COPY
+
+
+def log_obstacles(kafka: Translation, image: MetadataImage) -> Iterator[str]:
+    """What the log shows to be in use, although the properties lack it or a node cannot continue it."""
+    for resource in ("", str(kafka.server_id)):
+        for config in image.configs.get((BROKER_CONFIG, resource)) or ():
+            if kafka.affects_security(config.key) and config.value.strip() != kafka.properties.get(config.key):
+                yield f"{config.key} is a dynamic config, which nodes do not read: write its value {IN_A_COPY}"
+    registration = image.controllers.get(kafka.server_id)
+    for endpoint in () if registration is None else registration.record.end_points:
+        if endpoint.name.upper() == kafka.listener and endpoint.security_protocol != PROTOCOLS.index(kafka.protocol):
+            yield (
+                f"the log shows that {kafka.listener} does not use {kafka.protocol}, as the properties say: write "
+                f"listener.security.protocol.map and the listener's other settings {IN_A_COPY}"
+            )
+    has_other_types = any(not row.record.principal.startswith("User:") for row in image.acls.rows())
+    if has_other_types and "principal.builder.class" not in kafka.properties:
+        yield (
+            "some ACLs are for other principals than User:NAME, which suggests a plug-in: write Kafka's "
+            f"principal.builder.class, even if it is the default, and its authorizer.class.name {IN_A_COPY}"
+        )
+    if len(image.tokens):
+        yield (
+            "the log has delegation tokens, which nobody could renew or revoke at a node: give their users passwords, "
+            "and expire the tokens with kafka-delegation-tokens.sh"
+        )
+    for user, password in kafka.plain_users.items():
+        credentials = scram_credentials(image, user)
+        if not any(is_password(password, credential) for credential in credentials):
+            has = "a SCRAM credential with another password" if credentials else "no SCRAM credential"
+            yield (
+                f"the PLAIN user {user} has {has}, and could not log in at a node: use kafka-configs.sh to give it "
+                "one with its PLAIN password"
+            )
+
+
+def file_obstacles(kafka: Translation, config: Config) -> Iterator[str]:
+    """Name the settings of the node that would admit more clients than Kafka does, or keep the brokers out."""
+    uses = (kafka.protocol.endswith("SSL"), kafka.protocol.startswith("SASL_"))
+    if config.kafka is None or (config.kafka.tls, config.kafka.has_sasl) != uses:
+        yield f'brokers connect with {kafka.protocol}: set protocol = "{kafka.protocol}" in [kafka]'
+    if kafka.requires_login and not config.access.required:
+        yield "Kafka's listener requires a login: set required = true in [access]"
+    if kafka.protocol == "PLAINTEXT" and config.access.required:
+        yield "brokers cannot log in with PLAINTEXT: set required = false in [access]"
+    rules = kafka.tables.get("tls", {}).get("principal", "subject")
+    if kafka.protocol == "SSL" and config.tls is not None and config.tls.principal != rules:
+        yield "`principal` in [tls] differs from ssl.principal.mapping.rules, so ACLs could miss: make them the same"
+    if kafka.rules is None:
+        return
+    if not enforces_acls(config):
+        yield "Kafka has an authorizer, but the node would enforce no ACL: add a user to super_users in [access]"
+    if config.access.allow_without_acl and not kafka.rules.allow_without_acl:
+        yield "Kafka refuses what no ACL allows: set allow_without_acl = false in [access]"
+    if missing := kafka.rules.super_users - config.super_users - {ANONYMOUS}:
+        yield f"the node lacks super users of Kafka's: add {'; '.join(sorted(missing))} to super_users in [access]"
+
+
+def access_obstacles(kafka: Translation, config: Config, image: MetadataImage, certified: str | None) -> Iterator[str]:
+    """Name ACLs that would lose their effect, and brokers that would be refused. `certified` is the principal of the
+    node's certificate, if that can be read.
+    """
+    if kafka.rules is None:
+        # The broker's new file lacks the authorizer too, so stricter settings of the node alone would not do.
+        if len(image.acls) and (kafka.is_broker or config.access.allow_without_acl or not enforces_acls(config)):
+            yield (
+                "the log has ACLs that would not be enforced, because the properties name no authorizer: write "
+                f"authorizer.class.name, super.users and all other settings from --override {IN_A_COPY}"
+            )
+    elif not config.access.required and not _may(kafka.rules, image, ANONYMOUS, "ALTER", "0.0.0.0"):
+        yield (
+            f"Kafka applies ACLs to unauthenticated clients of {kafka.listener}, but a node would allow them "
+            "everything: require SASL or client certificates on that listener first. If only brokers can reach it, "
+            f"add {ANONYMOUS} to super.users in a copy of the properties, and use that copy only for this check"
+        )
+    if kafka.mechanism in SCRAM_MECHANISMS.values():
+        users = [user for user, number in image.scram.all_keys() if SCRAM_MECHANISMS.get(number) == kafka.mechanism]
+        principals = [f"User:{user}" for user in users if kafka.user in ("", user)]
+        if not principals:
+            yield f"the brokers' user has no credential for {kafka.mechanism}: create it with kafka-configs.sh"
+    elif kafka.mechanism:
+        principals = [f"User:{user}" for user in kafka.plain_users if kafka.user in ("", user)]
+    else:
+        principals = [] if certified is None else [certified]
+    if config.access.required and principals and not _has_broker(principals, config, image):
+        yield (
+            f"a node would not let {principals[0] or 'this certificate'} act as a broker: allow it ClusterAction, or "
+            f"write any super.users, allow.everyone.if.no.acl.found and mapping rules from --override {IN_A_COPY}"
+        )
+
+
+def _has_broker(principals: list[str], config: Config, image: MetadataImage) -> bool:
+    """Whether one of the principals may act as a broker from some address. The brokers' addresses are not known."""
+    rules = AccessRules(config.super_users, config.access.allow_without_acl)
+    hosts = {"0.0.0.0"} | {row.record.host.partition("/")[0] for row in image.acls.rows()}
+    return any(_may(rules, image, principal, "CLUSTER_ACTION", host) for principal in principals for host in hosts)
+
+
+def _may(rules: AccessRules, image: MetadataImage, principal: str, operation: str, host: str) -> bool:
+    return rules.viewer(lambda: image, principal, host).may(on_cluster(operation))
+
+
+def security_warnings(kafka: Translation, config: Config) -> Iterator[str]:
+    """Name the ways into a node that Kafka's controller does not have."""
+    if not config.access.required:
+        return
+    if config.peer.tls is not True:
+        yield "the port of [peer] needs no login, so whoever reaches it can act as a node: add a table [tls]"
+    may = "what its ACLs allow" if kafka.rules else "everything until you add ACLs"
+    if not kafka.mechanism.startswith("SCRAM-"):
+        yield f"every user with a SCRAM credential can log in at a node, and may do {may}"
