@@ -3,9 +3,10 @@
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
+import attrs
 import pytest
 
-from tests.controller.cluster import Cluster
+from tests.controller.cluster import SETTINGS, Cluster
 from tests.node.cluster import parse
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
 from tests.support.policies import policies_of
@@ -28,6 +29,21 @@ def test_an_override_needs_alter_on_the_cluster():
     assert "ALTER cluster/" in refusal.message
     cluster.do(parse(refusal.hint).command)
     assert AccessRules(frozenset()).refusal(cluster.image, deletion) is None
+
+
+@pytest.mark.parametrize(("user", "is_named"), [("a", True), ("b", False)])
+def test_a_refused_default_names_the_topic_only_to_users_who_may_see_it(user, is_named):
+    cluster = Cluster(attrs.evolve(SETTINGS, topic_policies=policies_of()))
+    for broker_id in (1, 2, 3):
+        cluster.broker(broker_id)
+    cluster.topic("payments.a", (1, 2, 3))
+    cluster.do(parse("ACL ADD topic/payments.a principal=User:a operation=DESCRIBE").command)
+    command = parse("CONFIG SET broker/ log.retention.ms=1").command
+    sent = request.Request(command, request.Origin(principal=f"User:{user}"))
+    while (outcome := cluster.active.submit(sent, cluster.now, cluster.now_ms)) is None:
+        pass
+    refusal = AccessRules(frozenset()).shown(cluster.image, sent, outcome.result)
+    assert ("payments.a" in refusal.message, "topic" in refusal.details) == (is_named, is_named)
 
 
 @pytest.mark.slow

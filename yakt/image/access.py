@@ -201,6 +201,8 @@ def _hide_names(viewer: Viewer, refusal: RefusedError) -> None:
             details["near"] = known
         elif refusal.code == "INVALID_TOPIC":  # a new name that collides with this one
             refusal.message = collision(str(details["topic"]), None)
+    if refusal.code == "POLICY_VIOLATION" and "topic" in details and not viewer.sees_topic(str(details["topic"])):
+        refusal.message = refusal.message.replace(f"topic {details.pop('topic')}, which", "a topic that")
     refusal.details = details
 
 
