@@ -12,7 +12,9 @@ from tests.bench.crashes.cluster import TOPIC
 from tests.bench.degraded.cluster import YAKT, degradable_cluster, with_short_timeouts
 from tests.bench.degraded.faults import Fault
 from tests.kafka.lab.cluster import WAIT_S
+from tests.kafka.lab.records import segments_of
 from tests.ops.roll.rolls import Rolls
+from tests.support.polling import until
 from yakt.controller.crashes import Outcome
 from yakt.lab.dev.own_command import yakt_command
 from yakt.server.crash_detection import probe_port
@@ -27,7 +29,9 @@ async def write(cluster, topic, partition, values):
     producer = Producer({"bootstrap.servers": cluster.load.bootstrap(), "topic.metadata.propagation.max.ms": 120_000})
     results = []
     for value in values:
-        producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: results.append(error))
+        producer.produce(
+            topic, value, partition=partition, on_delivery=lambda error, _: results.append(error and str(error))
+        )
     await trio.to_thread.run_sync(producer.flush, WAIT_S)
     assert results == [None] * len(values), results
 
@@ -36,10 +40,11 @@ async def create_3000_partitions_on_one_broker(cluster):
     await cluster.rows(f"TOPIC CREATE large assignment=[{','.join(['[13]'] * 3000)}]")
     # The broker starts to follow these partitions only after it has created the others, so it may be dropped.
     await cluster.rows("TOPIC CREATE later assignment=[[11,12,13],[12,11,13]]")
-    async with trio.open_nursery() as nursery:
-        for partition in range(2):
-            nursery.start_soon(write, cluster, "later", partition, [b"first"])
-    await cluster.wait("TOPIC SHOW later", lambda rows: all(13 in row["isr"] for row in rows), limit_s=600)
+    # Until then, the broker also tells every producer that asks it that the topic does not exist.
+    await until(lambda: segments_of(cluster.load.servers.brokers[13], "later"), within_s=600)
+    for partition in range(2):
+        await write(cluster, "later", partition, [b"first"])
+    await cluster.wait("TOPIC SHOW later", lambda rows: all(13 in row["isr"] for row in rows))
 
 
 async def pause_each_broker_for_5_s(cluster):
