@@ -114,7 +114,7 @@ def test_a_wrong_certificate_stops_the_roll_at_the_first_broker_and_the_advice_r
 
 
 @BEFORE_RELEASE
-def test_a_wrong_certificate_for_clients_holds_up_a_roll_through_their_listener(tls_cluster, rolls, tmp_path):
+def test_a_wrong_certificate_for_clients_stops_a_roll_through_their_listener(tls_cluster, rolls, tmp_path):
     for one in BROKERS:  # The two listeners swap their roles.
         tls_cluster.broker(one).more["inter.broker.listener.name"] = "PLAINTEXT"
         restart_with(tls_cluster, RIGHT)(one)
@@ -123,10 +123,8 @@ def test_a_wrong_certificate_for_clients_holds_up_a_roll_through_their_listener(
     address = tls_cluster.broker(12).more["listeners"].rpartition("/")[2]
     rolls.options = ("--bootstrap-server", address, "--command-config", str(file), "--only", "11,12")
     tls_cluster.wait("PARTITION LIST under-replicated=true", lambda rows: not rows)
-    rolls.start()
-    restart_next(rolls, restart_with(tls_cluster, WRONG))
-    rolls.until("waiting", "certificate")
-    assert (rolls.run(pytest.fail, "--timeout", "0.1"), rolls.states()) == (5, {11: "restarted", 12: "pending"})
+    assert (rolls.run(restart_with(tls_cluster, WRONG)), rolls.states()) == (5, {11: "restarted", 12: "pending"})
+    assert "broker 11 refuses clients since its restart: the certificate" in rolls.values("stopped", "reason")[0]
 
 
 @BEFORE_RELEASE

@@ -50,7 +50,7 @@ class ModelBrokers:
         self.demoted, self.restarted, self.rows, self.doubts = set(), [], [], []
         self.shrink_s, self.catch_up_s, self.election_error = 45, 0, 0
         self.voters, self.lag_ms, self.minimums, self.uncommitted_until = (1,), {}, {}, {}
-        self.port_refused = trio.Event()
+        self.port_refused, self.silent = trio.Event(), {}
 
         async def run_commands(restarts, *_):
             for server in restarts.watchers:
@@ -159,7 +159,7 @@ class ModelBrokers:
         return replace(found, topics=[replace(found.topics[0], partitions=partitions)])
 
     async def probe(self):
-        return Liveness(None, None, self._quorum(), None, {*range(11, 11 + self.count)} - self._down(), {})
+        return Liveness(None, None, self._quorum(), None, {*range(11, 11 + self.count)} - self._down(), self.silent)
 
     async def ask_any(self, _api, request, _trouble_of):
         """Answer ElectLeaders."""

@@ -230,6 +230,13 @@ async def test_a_minute_of_damage_stops_the_roll(kafka, change, shows_after_s):
     assert trio.current_time() == pytest.approx(shows_after_s + 60, abs=3)
 
 
+@pytest.mark.parametrize(("is_lasting", "outcome"), [(True, "broker 11 refuses clients"), (False, "finished")])
+async def test_a_refusal_of_a_restarted_broker_is_damage_but_its_silence_is_not(kafka, nursery, is_lasting, outcome):
+    later(nursery, 1, lambda: kafka.silent.update({11: Doubt("no answer", is_lasting=is_lasting)}))
+    later(nursery, 100, kafka.silent.clear)
+    assert (await kafka.roll(timeout_s=1800)).startswith(outcome)
+
+
 async def test_neither_shorter_damage_nor_a_long_catch_up_stops_the_roll(kafka, nursery):
     kafka.shrink_s, kafka.catch_up_s = 0, 200
     for start_s in (260, 320):

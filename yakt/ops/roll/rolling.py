@@ -249,8 +249,10 @@ class Roll:
         for one in brokers:
             if one not in liveness.unfenced:
                 raise _NotYetError(f"{self._server(one)} is down")
-            if one in liveness.silent:
-                raise _NotYetError(liveness.silent[one].text)
+            if (doubt := liveness.silent.get(one)) is not None:
+                if doubt.is_lasting and one in self._file.having("restarted"):
+                    self._raise_harm("damage", f"{self._server(one)} refuses clients since its restart: {doubt.text}")
+                raise _NotYetError(doubt.text)
 
     def _server(self, server_id: int) -> Server:
         return self._servers.get(server_id) or Server(server_id, "broker")
