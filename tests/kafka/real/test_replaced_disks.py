@@ -16,6 +16,7 @@ from tests.support.diverged_logs import elect_with_yakt, explain_at
 from tests.support.polling import eventually
 from yakt.ids import format_uuid
 from yakt.logfiles.state import load_image
+from yakt.ops.backup.backup_file import describe, read_backup
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -31,6 +32,11 @@ def wait_until_said(cluster, topic, words):
 
 def leader_of(cluster, topic):
     return cluster.ask(f"TOPIC SHOW {topic}").rows[0].pairs["leader"]
+
+
+def lost_marks(cluster):
+    """What the check before a rollback to Kafka shows."""
+    return describe(read_backup(cluster.processes.node(cluster.leader()).config.node.data))["lost_marks"]
 
 
 def has_actual_directories(cluster, broker_id):
@@ -73,6 +79,7 @@ def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, t
         for topic in ("waits", "unclean", "abandoned"):
             wait_until_said(cluster, topic, "new directory id")
             assert leader_of(cluster, topic) in (None, -1)
+        assert lost_marks(cluster) == 3
         assert "may be empty" in cluster.ask("PARTITION LEADER abandoned:0 to=11 unclean=true").pairs["warning"]
 
         cluster.start(12)
@@ -85,6 +92,7 @@ def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, t
         for topic, acknowledged in records.acknowledged.items():
             assert records.read(topic) == acknowledged
         eventually(lambda: has_actual_directories(cluster, 11))
+        assert lost_marks(cluster) == 0
 
 
 @BEFORE_RELEASE

@@ -173,6 +173,12 @@ def test_super_users_of_the_node_make_up_for_a_missing_authorizer_only_without_a
     machine.check(0 if roles == "controller" else 5)
 
 
+def test_the_scram_password_of_the_server_has_to_be_the_present_one(check):
+    properties = SASL + SCRAM + LOGIN.replace("plain", "scram-sha-256")
+    check(properties, 0)
+    assert "credential fits" in check(properties.replace("hunter2", "former"), 5)
+
+
 def test_delegation_tokens_in_the_log_are_an_obstacle(machine, check):
     machine.log(r.DelegationTokenRecord("User:a", "User:a", (), 1, 2, 2, "id"))
     assert "expire the tokens" in check("", 5)

@@ -100,6 +100,7 @@ class Translation:
         """The SASL mechanism with which this server logs in at the controllers."""
         self.user = ""
         """The SASL user of that login, if the properties name it."""
+        self.password = ""
         self.plain_users: dict[str, str] = {}
         """The PLAIN passwords of the controller's listener, by user."""
         self.voters: dict[int, Address] = {}
@@ -395,7 +396,8 @@ class Translation:
         key = self._key_for_listener(f"ssl.{store}.location")
         location, kind = self._take(key), self._take_for_listener(f"ssl.{store}.type").upper() or "JKS"
         self._take_for_listener(f"ssl.{store}.password")
-        self._take(password_key := self._key_for_listener("ssl.key.password"))
+        password_key = self._key_for_listener("ssl.key.password")
+        self._take(password_key)
         is_locked = store == "keystore" and bool(self.properties.get(password_key))
         parts = ("key", "certificate.chain") if store == "keystore" else ("certificates",)
         inline = [one for part in parts if self._take(one := self._key_for_listener(f"ssl.{store}.{part}"))]
@@ -450,13 +452,14 @@ class Translation:
             options = jaas_options(self._take(key))
             if mechanism == self.mechanism:
                 self.user = options.get("username", "")
+                self.password = options.get("password", "")
             if mechanism == "PLAIN":
                 self._plain_logins(key, options, is_in_use="PLAIN" in in_use)
 
     def _plain_logins(self, key: str, options: Mapping[str, str], *, is_in_use: bool) -> None:
         self.plain_users = {name.removeprefix("user_"): options[name] for name in options if name.startswith("user_")}
         if self.mechanism == "PLAIN" and self.user:
-            self.plain_users.setdefault(self.user, options.get("password", ""))
+            self.plain_users.setdefault(self.user, self.password)
         if users := ", ".join(self.plain_users):
             self.checked.add(key)
         elif is_in_use:

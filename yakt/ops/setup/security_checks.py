@@ -93,10 +93,14 @@ def access_obstacles(kafka: Translation, config: Config, image: MetadataImage, c
             f"add {ANONYMOUS} to super.users in a copy of the properties, and use that copy only for this check"
         )
     if kafka.mechanism in SCRAM_MECHANISMS.values():
-        users = [user for user, number in image.scram.all_keys() if SCRAM_MECHANISMS.get(number) == kafka.mechanism]
-        principals = [f"User:{user}" for user in users if kafka.user in ("", user)]
+        stored = [
+            row.record for row in image.scram.rows() if SCRAM_MECHANISMS.get(row.record.mechanism) == kafka.mechanism
+        ]
+        if kafka.user:  # Kafka's open connections outlast a change of the password.
+            stored = [one for one in stored if one.name == kafka.user and is_password(kafka.password, one)]
+        principals = [f"User:{one.name}" for one in stored]
         if not principals:
-            yield f"the brokers' user has no credential for {kafka.mechanism}: create it with kafka-configs.sh"
+            yield f"no {kafka.mechanism} credential fits the server's user and password: set one with kafka-configs.sh"
     elif kafka.mechanism:
         principals = [f"User:{user}" for user in kafka.plain_users if kafka.user in ("", user)]
     else:
