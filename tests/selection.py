@@ -1,8 +1,8 @@
 """Which tests a run includes, how they are shared between workers, and what may be skipped in CI.
 
-A run is one of three kinds. Tests that are named, by path, `-k`, `-m` or `--last-failed`, run one after the other.
-`--all` runs every test on three workers. Otherwise the run is the quick one: two workers, and no test that is marked
-`slow` or `external`.
+Tests that are named, by path, `-k`, `-m` or `--last-failed`, run one after the other. `--all` runs every test on
+several workers, and `--before-release` those that CI leaves out. Otherwise the run is the quick one: two workers, and
+no test that is marked `slow` or `external`.
 """
 
 import gc
@@ -13,6 +13,7 @@ from collections.abc import Generator
 import pytest
 
 from tests import costs
+from tests.parts import PARTS, part_of
 
 pytest.register_assert_rewrite("tests.support")  # before conftest.py imports it
 
@@ -23,22 +24,30 @@ WORKERS_FOR_ALL = 3
 _EXTERNAL_FIXTURES = frozenset({"browser", "kafka_tools"})
 _LACKS_OPENSSL = shutil.which("openssl") is None
 _NO_OPENSSL = ("needs the program openssl", "No such file or directory: 'openssl'")
-_SHARING = ("tests/lab/broker/both/", "tests/http/")
-"""The tests in each of these directories share a cluster."""
 _REAL = "tests/kafka/real/"
-_REAL_HALVES = (_REAL, f"{_REAL}test_p")
-"""These tests share a cluster too, but take too long for one worker. Each half begins at one of these names."""
+_SHARING = (
+    ("tests/lab/broker/both/",),
+    ("tests/http/",),
+    tuple(f"{_REAL}test_{name}.py" for name in ("clients", "demotion", "failures", "files", "same_records", "tools")),
+)
+"""The tests of each of these units share a cluster. A unit is named after its first path."""
+_LONG = ("tests/lab/broker/both/", "tests/docs/test_pages.py", _REAL)
+"""Units with these paths start first, in this order, so that no worker is left alone with one of them at the end."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the option `--all`."""
+    """Add the options `--all` and `--before-release`."""
     parser.addoption("--all", action="store_true", help="also run the tests that are marked slow or external")
+    parser.addoption(
+        "--before-release", nargs="*", choices=list(PARTS), help="run the tests that CI leaves out: all, or these parts"
+    )
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_cmdline_main(config: pytest.Config) -> Generator[None, int, int]:
     """Set the options of the quick run and of `--all`, before pytest-xdist reads them."""
     option = config.option
+    option.all = option.all or option.before_release is not None
     is_named = config.args_source == config.ArgsSource.ARGS or option.keyword or option.markexpr or option.lf
     if not (is_named or option.all):
         option.markexpr = "not slow and not external"
@@ -70,30 +79,47 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> object:
-    """Give a worker a whole file at a time, or a whole directory if its tests share a cluster."""
+    """Give a worker a whole file at a time, or all the files whose tests share a cluster."""
     from xdist.scheduler import LoadFileScheduling
 
     class Scheduling(LoadFileScheduling):
         def _split_scope(self, nodeid: str) -> str:
-            if nodeid.startswith(_REAL):
-                return max(start for start in _REAL_HALVES if start <= nodeid)
-            return next(filter(nodeid.startswith, _SHARING), None) or super()._split_scope(nodeid)
+            return next((unit[0] for unit in _SHARING if nodeid.startswith(unit)), super()._split_scope(nodeid))
 
         def _assign_work_unit(self, node: object) -> None:
-            """Start the longest units first, so that no worker is left alone with one at the end."""
-            for half in self.workqueue.keys() & _REAL_HALVES:
-                self.workqueue.move_to_end(half, last=False)
+            self.workqueue.move_to_end(min(self.workqueue, key=_rank), last=False)
             super()._assign_work_unit(node)
 
     return Scheduling(config, log) if config.option.dist == "loadfile" else None
+
+
+def _rank(unit: str) -> tuple[int, bool]:
+    """A shared cluster runs until its worker leaves the directory, so its unit comes last within that directory."""
+    position = next((index for index, path in enumerate(_LONG) if unit.startswith(path)), len(_LONG))
+    return position, unit in _SHARING[-1]
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Mark as external what uses Java or a browser, and leave out in CI what need not run there."""
     if _EXTERNAL_FIXTURES.intersection(getattr(item, "fixturenames", ())):
         item.add_marker(pytest.mark.external)
-    if item.get_closest_marker("before_release"):
-        item.add_marker(pytest.mark.skipif(IS_CI, reason="CI runs a test that is much like this one"))
+    part = part_of(item.nodeid)
+    if part and item.get_closest_marker("before_release") and item.config.option.before_release is None:
+        item.add_marker(pytest.mark.skipif(IS_CI, reason=f"run it with: tools/test --before-release {part}"))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Select the parts of `--before-release`, and any test that belongs to no part, so that it fails."""
+    if config.option.before_release is not None:
+        parts = {*(config.option.before_release or PARTS), None}
+        items[:] = [one for one in items if one.get_closest_marker("before_release") and part_of(one.nodeid) in parts]
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Fail a test that neither CI nor any part would run."""
+    if item.config.option.all and item.get_closest_marker("before_release") and part_of(item.nodeid) is None:
+        pytest.fail("This test is marked before_release, but belongs to no part: add its file to tests/parts.py")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.parts import PARTS
+from tests.selection import WORKERS_FOR_ALL
 from tests.testing.child_pytest import run_pytest
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -16,7 +18,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow]
 ROOT = Path(__file__).parent.parent
 SETTINGS = """
 [pytest]
-testpaths = tests_of_it
+testpaths = tests
 markers =
     slow
     external
@@ -42,24 +44,11 @@ def test_variant(): pass
 OUTSIDE_CI = {"quick": "PASSED", "long": "PASSED", "page": "SKIPPED", "variant": "PASSED"}
 
 
-@pytest.mark.parametrize(
-    ("arguments", "ci", "outcomes", "has_workers"),
-    [
-        ([], "", {"quick": "PASSED"}, True),
-        (["--all"], "", OUTSIDE_CI, True),
-        (["--all"], "true", OUTSIDE_CI | {"page": "ERROR", "variant": "SKIPPED"}, True),
-        (["tests_of_it/test_it.py"], "", OUTSIDE_CI, False),
-        (["-k", "long"], "", {"long": "PASSED"}, False),
-    ],
-    ids=["quick", "all", "ci", "file", "keyword"],
-)
-def test_which_tests_run(
-    tmp_path: Path, arguments: list[str], ci: str, outcomes: dict[str, str], has_workers: bool
-) -> None:
+def run_suite(tmp_path, arguments, ci="", directory="tests/node", source=TESTS):
     (tmp_path / "pytest.ini").write_text(SETTINGS)
-    (tmp_path / "tests_of_it").mkdir()
-    (tmp_path / "tests_of_it" / "test_it.py").write_text(TESTS)
-    done = subprocess.run(
+    (tmp_path / directory).mkdir(parents=True)
+    (tmp_path / directory / "test_it.py").write_text(source)
+    return subprocess.run(
         [sys.executable, "-m", "pytest", "-v", "-rN", "-p", "xdist.plugin", "-p", "tests.selection", *arguments],
         cwd=tmp_path,
         env={**os.environ, "CI": ci, "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
@@ -68,13 +57,32 @@ def test_which_tests_run(
         timeout=120,
         check=False,
     )
+
+
+@pytest.mark.parametrize(
+    ("arguments", "ci", "outcomes", "has_workers"),
+    [
+        ([], "", {"quick": "PASSED"}, True),
+        (["--all"], "", OUTSIDE_CI, True),
+        (["--all"], "true", OUTSIDE_CI | {"page": "ERROR", "variant": "SKIPPED"}, True),
+        (["tests/node/test_it.py"], "", OUTSIDE_CI, False),
+        (["-k", "long"], "", {"long": "PASSED"}, False),
+        (["--before-release", "-n0"], "", {"variant": "PASSED"}, False),
+        (["--before-release", "nodes"], "true", {"variant": "PASSED"}, True),
+    ],
+    ids=["quick", "all", "ci", "file", "keyword", "parts", "part"],
+)
+def test_which_tests_run(
+    tmp_path: Path, arguments: list[str], ci: str, outcomes: dict[str, str], has_workers: bool
+) -> None:
+    done = run_suite(tmp_path, arguments, ci)
     seen = {
         name[1]: outcome[0]
         for line in done.stdout.splitlines()
         if (name := re.search(r"::test_(\w+)", line)) and (outcome := re.search("PASSED|SKIPPED|ERROR", line))
     }
     assert seen == outcomes, done.stdout + done.stderr
-    assert (f"{3 if '--all' in arguments else 2} workers" in done.stdout) == has_workers
+    assert (f"{WORKERS_FOR_ALL if arguments else 2} workers" in done.stdout) == has_workers
     assert done.returncode == ("ERROR" in outcomes.values())
 
 
@@ -85,3 +93,43 @@ def test_a_nested_pytest_does_not_delete_the_files_of_earlier_runs(tmp_path):
     (tmp_path / "test_it.py").write_text("def test_files(tmp_path): pass")
     assert "1 passed" in run_pytest(tmp_path, TMPDIR=str(tmp_path))
     assert [directory for directory in earlier if not directory.exists()] == []
+
+
+@pytest.mark.parametrize("arguments", [["--all"], ["--before-release", "rolls"]])
+def test_a_test_that_belongs_to_no_part_fails(tmp_path, arguments):
+    done = run_suite(tmp_path, [*arguments, "-n0", "-k", "variant"], "true", directory="tests/new")
+    assert done.returncode == 1
+    assert "belongs to no part" in done.stdout
+
+
+def test_a_part_runs_no_test_of_another_part(tmp_path):
+    assert "no tests ran" in run_suite(tmp_path, ["--before-release", "rolls", "-n0"]).stdout
+
+
+def test_the_paths_of_the_parts_exist_and_the_guide_names_each_part():
+    assert [path for paths in PARTS.values() for path in paths if not (ROOT / path).exists()] == []
+    guide = (ROOT / "tests" / "README.md").read_text()
+    assert [name for name in PARTS if f"| `{name}` |" not in guide] == []
+
+
+BUSY_CHILDREN = """
+import subprocess, sys
+
+BUSY = [sys.executable, "-uc", "import sys, time\\nwhile time.process_time() < 0.8: pass\\nprint(); sys.stdin.read()"]
+
+def test_ended_child():
+    subprocess.run(BUSY, input=b"")
+
+def test_running_child():
+    global child
+    child = subprocess.Popen(BUSY, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    child.stdout.readline()
+"""
+
+
+def test_a_full_run_charges_a_file_with_its_processes_and_ends_with_the_closing_line(tmp_path):
+    output = run_suite(tmp_path, ["--all", "-n1"], source=BUSY_CHILDREN).stdout
+    [cpu_s] = re.findall(r"^ +(\d+) +\d+  tests/node/test_it.py$", output, re.MULTILINE)
+    assert int(cpu_s) >= 2
+    assert "The fixed computation took" in output
+    assert "2 passed" in output.splitlines()[-1]

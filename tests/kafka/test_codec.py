@@ -111,15 +111,13 @@ def kio_class(api: Api, version: int, way: str) -> Any:
 
 
 KIO_VERSIONS = [
-    pytest.param(
-        *case, marks=pytest.mark.skipif(not is_known_to_kio(*case[:2]), reason="kio does not have this version")
-    )
-    for case in VERSIONS
+    pytest.param(*case, id=name) for case, name in zip(VERSIONS, IDS, strict=True) if is_known_to_kio(*case[:2])
 ]
+assert len(KIO_VERSIONS) > len(VERSIONS) / 2, "kio has moved its schemas"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("api", "version", "way"), KIO_VERSIONS, ids=IDS)
+@pytest.mark.parametrize(("api", "version", "way"), KIO_VERSIONS)
 @settings(max_examples=2, deadline=None)
 @given(data=st.data())
 def test_kio_decodes_and_encodes_the_same(api: Api, version: int, way: str, data: st.DataObject) -> None:

@@ -2,15 +2,13 @@
 
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.registry import find_registry
-from tests.kafka.lab.releases import OLDEST_KRAFT, SHARED
+from tests.kafka.lab.releases import OLDEST_KRAFT
 from tests.kafka.lab.streams import find_streams
 from yakt.lab.dev.releases import DEFAULT, TRIED, cached_release, find_release
 
 if __name__ == "__main__":
     for version in TRIED:
-        release = find_release(version, print)
-        if version in SHARED:
-            with_class_data(release)
+        with_class_data(find_release(version, print))
     cached_release(OLDEST_KRAFT, print)
     find_streams(find_release(DEFAULT, print))
     find_registry()

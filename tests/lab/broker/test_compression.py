@@ -1,9 +1,14 @@
 """The framing and the limits of compressed records. both/test_strict.py has real clients read and write them."""
 
 import random
+import re
 
+import attrs
 import pytest
 
+from tests.kafka.lab.releases import NEWEST
+from tests.lab.broker.records import keyed
+from yakt.lab.broker.batches import read_batch
 from yakt.lab.broker.compression import LZ4, SIZE_MAX, SNAPPY, pack, unpack
 
 
@@ -37,3 +42,14 @@ def test_snappy_is_read_without_javas_framing_too():
 def test_lz4_has_independent_blocks_because_java_refuses_others():
     flags = pack(LZ4, bytes(200_000))[4]
     assert flags & 0x20
+
+
+@pytest.mark.parametrize("codec", [SNAPPY, LZ4])
+def test_kafka_reads_a_batch_that_compaction_has_rewritten(codec, kafka_tools, tmp_path):
+    values = [random.Random(seed).randbytes(10_000).hex() * 2 for seed in range(4)]
+    batch = read_batch(keyed(*(f"key={value}" for value in values)), 2**20).placed(0, 0)
+    segment = tmp_path / f"{0:020}.log"
+    segment.write_bytes(attrs.evolve(batch, attributes=codec).with_records(list(batch.read())).data)
+    dump = kafka_tools(NEWEST)("dump-log", "--print-data-log", "--files", str(segment))
+    assert "compresscodec: none" not in dump
+    assert re.findall(r"payload: (\w+)", dump) == values

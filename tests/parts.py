@@ -1,0 +1,32 @@
+"""The parts in which `tools/test --before-release` runs the tests that CI leaves out.
+
+Each part must take less than 30 minutes on two cores. Split one that comes near that.
+"""
+
+
+def _real(names):
+    """Files with real Kafka are expensive, so each of them is assigned by name."""
+    return tuple(f"tests/kafka/real/test_{name}.py" for name in names.split())
+
+
+PARTS = {
+    "nodes": ("tests/cluster/", "tests/node/", "tests/repair/", "tests/storage/", "tests/lab/sim/", "tests/soak/"),
+    "installs": ("tests/docs/", "tests/tools/", "tests/test_setup.py", "tests/test_versions.py"),
+    "clients": (
+        "tests/lab/broker/",
+        "tests/ops/command_config/",
+        *_real("clients groups listener_names lockouts policies recommended_configuration secure_cluster security"),
+    ),
+    "brokers": _real("broker_configs broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"),
+    "failures": _real("best_replica crash_detection damaged_batch demotion failures replaced_disks"),
+    "degraded": ("tests/bench/",),
+    "migrations": _real("combined_migration follow from_kafka kraft_version moves voters"),
+    "restores": _real("backups restored_controllers restores way_back"),
+    "rolls": ("tests/ops/roll/", *_real("bad_restarts older_clusters roll_with_failures rolling_restart")),
+    "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
+}
+"""The directories and files of each part."""
+
+
+def part_of(nodeid):
+    return next((name for name, paths in PARTS.items() if nodeid.startswith(paths)), None)
