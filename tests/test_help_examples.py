@@ -6,17 +6,29 @@ from pathlib import Path
 import pytest
 
 from tests.http.nodes import open_nodes
+from tests.support.releases import RELEASES, releases_since
 from tests.support.sockets import exchange
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
-RELEASES = sorted((Path(__file__).parent / "testdata" / "help-examples").glob("*.txt"))
+EXAMPLES = Path(__file__).parent / "testdata" / "help-examples"
 
 
-@pytest.mark.parametrize("path", RELEASES, ids=lambda path: path.stem)
-def test_the_examples_of_an_earlier_release_work(path: Path, tmp_path: Path) -> None:
+def examples_of(release: str) -> list[list[str]]:
+    lines = (EXAMPLES / f"{release}.txt").read_text().splitlines()
+    return [line.lstrip("+").split(" ", 1) for line in lines if not line.startswith("#")]
+
+
+def is_repeated_later(release: str) -> bool:
+    """Whether a later release has the same examples with the same outcomes, in the same order."""
+    later_ones = [iter(examples_of(later)) for later in releases_since(release)[1:]]
+    return any(all(example in later for example in examples_of(release)) for later in later_ones)
+
+
+@pytest.mark.parametrize("release", [one for one in RELEASES if not is_repeated_later(one)])
+def test_the_examples_of_an_earlier_release_work(release: str, tmp_path: Path) -> None:
     """Thirty failed once a broker could not have a voter's id."""
-    examples = [line.lstrip("+").split(" ", 1) for line in path.read_text().splitlines() if not line.startswith("#")]
+    examples = examples_of(release)
     assert len(examples) > 40
     failed = []
     with open_nodes(tmp_path) as nodes:

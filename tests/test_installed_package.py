@@ -70,7 +70,7 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
         pytest.skip(f"pip cannot reach a package index: {str(exc).splitlines()[-1]}")
     (directory / "dist").mkdir()
     name = run(sys.executable, "-c", BUILD, directory / "build", directory / "dist", cwd=ROOT).strip()
-    run(pip, "install", f"{directory / 'dist' / name}[http,shell]", cwd=directory)
+    run(pip, "install", "--no-compile", f"{directory / 'dist' / name}[http,shell]", cwd=directory)
     return directory / "venv" / "bin"
 
 

@@ -109,5 +109,6 @@ def test_the_lowest_versions_of_the_dependencies(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(NEWEST_PYTHON is None, reason="PATH has no newer Python than this one")
+@pytest.mark.before_release
 def test_the_newest_python_with_the_newest_dependencies(tmp_path: Path) -> None:
     check_environment(str(NEWEST_PYTHON), REQUIREMENTS, TESTS + SENSITIVE_TO_PYTHON, tmp_path)

@@ -34,6 +34,7 @@ def test_a_cell_is_measured_with_tls(tmp_path: Path) -> None:
 @pytest.mark.external
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
+@pytest.mark.before_release
 def test_the_scenarios_are_played(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     measured = run(tmp_path, "--scenarios", "--demote", "--brokers", "6", "--partitions", "100")["yakt"]
     assert "signs of degraded brokers: none; demoted: none" in capsys.readouterr().out
@@ -86,6 +87,7 @@ def test_a_cell_that_is_mistyped_is_explained(capsys: pytest.CaptureFixture[str]
 @pytest.mark.external
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
+@pytest.mark.before_release
 def test_a_crowd_is_sent_with_tls_and_logins(tmp_path: Path) -> None:
     measured = run(tmp_path, "--tls", "--crowds", "logins", "--scale", "0.02")["yakt"]
     assert list(measured) == ["logins"]

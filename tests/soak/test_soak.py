@@ -40,6 +40,7 @@ def test_what_was_not_measured_is_not_flat():
 @pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+@pytest.mark.before_release
 def test_a_short_run_has_all_figures():
     """Nothing is flat yet, so the verdict may be either."""
     command = [sys.executable, "-m", "tests.soak", "--minutes", "0.15"]

@@ -13,6 +13,7 @@ from confluent_kafka import ElectionType, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.bench.crashes.figures import Acknowledgements, Pause
+from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.kafka_controller import AT_3_9, UntunedController
 from tests.kafka.lab.releases import NEWEST, SHARED
 from tests.kafka.lab.tools import running_tools
@@ -152,7 +153,8 @@ async def loaded_cluster(
             controllers = await trio.to_thread.run_sync(_kafka_controllers, setup, configs, directory)
         for (one, port), version in zip(ports.items(), setup.releases, strict=True):
             properties = {**_properties(setup), **setup.broker_properties}
-            prepare(servers.add_broker(one, port, find_release(version, say), replication=3, more=properties))
+            release = with_class_data(find_release(version, say))
+            prepare(servers.add_broker(one, port, release, replication=3, more=properties))
         cluster = LoadedCluster(servers, directory, setup)
 
         async def start(*group):

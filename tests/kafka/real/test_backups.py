@@ -27,6 +27,7 @@ def small_cluster(
         yield cluster
 
 
+@pytest.mark.before_release
 def test_brokers_follow_a_restored_cluster(small_cluster: KafkaCluster, tmp_path: Path) -> None:
     cluster, nodes = small_cluster, small_cluster.processes.nodes
     server = str(cluster.processes.node(2).line_address)

@@ -94,6 +94,7 @@ def writing(cluster, topic):
     writer.result()
 
 
+@BEFORE_RELEASE
 def test_a_wrong_certificate_stops_the_roll_at_the_first_broker_and_the_advice_repairs_it(tls_cluster, rolls):
     cluster = tls_cluster
     cluster.ask("TOPIC CREATE idle assignment=[[11,12,13]]")

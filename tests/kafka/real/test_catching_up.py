@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from tests.kafka.lab.cluster import ask, running_cluster
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST, OLDEST_AND_NEWEST
+from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.lab.trimming import fill_until_trimmed, with_small_log
 from yakt.client.trio_client import open_client
 from yakt.config.settings import QuorumConfig
@@ -155,7 +155,8 @@ async def start_beside_brokers_that_are_behind(cluster, leader):
         crowd.cancel_scope.cancel()
 
 
-@pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+@BEFORE_RELEASE
 def test_a_broker_that_is_behind_in_a_crowd_does_not_disconnect(kafka_tools, version, tmp_path) -> None:
     """The broker has Kafka's default heartbeat interval, so that a busy machine does not decide the outcome."""
     with running_cluster([version], tmp_path, kafka_tools, has_brokers_up=False) as cluster:

@@ -81,6 +81,7 @@ def test_jvm_warnings_are_not_in_the_output_of_a_tool(
     assert re.fullmatch(r"[\w-]{22}\n", said.stdout)
 
 
+@pytest.mark.before_release
 def test_clients_of_the_brokers_in_a_secure_cluster_log_in(kafka_tools: Callable[[str], Tools], tmp_path: Path) -> None:
     tools = kafka_tools(TRIED[-1])
     words = ("--secure", "--brokers", "1", "--kafka-version", tools.release.version, "--base-port", "0")

@@ -21,7 +21,7 @@ from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.own_command import yakt_command
 from yakt.lab.dev.releases import Release, cached_release
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, BEFORE_RELEASE]
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -138,7 +138,7 @@ async def test_the_oldest_kraft_release_is_rolled_and_drained(kafka_tools, tmp_p
         await drain(yakt)
 
 
-@pytest.mark.parametrize("version", [OLDEST, pytest.param("2.8.2", marks=BEFORE_RELEASE)])
+@pytest.mark.parametrize("version", [OLDEST, "2.8.2"])
 async def test_a_cluster_with_zookeeper_is_read_and_drained_but_not_rolled(kafka_tools, tmp_path, version):
     kafka_tools(OLDEST)
     async with running(version, tmp_path, has_zookeeper=True) as (servers, _):

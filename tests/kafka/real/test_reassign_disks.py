@@ -17,7 +17,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.kafka.lab import checks, load
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST_AND_NEWEST
+from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.real.reassigning import LISTS, RATES, SESSION_MS, TOPIC, WAIT_S, Scene, writing
 from tests.ops.reassign.clusters import arguments
 from tests.support.polling import until
@@ -288,7 +288,8 @@ async def work_while_a_broker_is_down(scene):
     assert "broker 12 is empty" in await scene.reassign("apply", *words)
 
 
-@pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+@BEFORE_RELEASE
 async def test_no_move_fills_a_disk_and_a_dead_broker_blocks_none(kafka_tools, version, tmp_path):
     async with running(kafka_tools(version), tmp_path, DISKS) as scene:
         await use_the_disk_that_has_room(scene)

@@ -33,7 +33,7 @@ def save(cluster: KafkaCluster, path: Path) -> Path:
 @pytest.mark.parametrize(
     ("source", "brokers"),
     [
-        ("directory", "running"),
+        pytest.param("directory", "running", marks=BEFORE_RELEASE),
         ("newer", "stopped"),
         pytest.param("directory", "stopped", marks=BEFORE_RELEASE),
         pytest.param("newer", "running", marks=BEFORE_RELEASE),
@@ -120,6 +120,7 @@ def test_after_a_backup_alone_brokers_lead_again_and_a_restart_unfences_a_later_
     assert records.read("plain") == records.acknowledged["plain"]
 
 
+@BEFORE_RELEASE
 def test_one_node_is_restored_twice_from_one_source_and_every_acknowledged_record_is_read_back(
     two_brokers: KafkaCluster, tmp_path: Path
 ) -> None:

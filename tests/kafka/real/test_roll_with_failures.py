@@ -53,6 +53,7 @@ def begin_repair(cluster, node, offset):
     return hold
 
 
+@pytest.mark.before_release
 def test_a_roll_waits_for_a_repairing_node_and_a_crashed_broker_and_no_record_is_lost(secure_cluster, tmp_path, certs):
     cluster, restarted = secure_cluster, []
     created = cluster.ask(f"TOPIC CREATE orders partitions={PARTITIONS} replication=3").pairs["offset"]

@@ -11,6 +11,7 @@ from yakt.lab.dev.releases import DEFAULT
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 
+@pytest.mark.before_release
 def test_the_fixture_costs_at_most_a_tenth_of_real_brokers(kafka_tools: Callable[[str], Tools]) -> None:
     kafka_tools(DEFAULT)
     starts = []

@@ -813,10 +813,22 @@ def find_failures(root: Path, mutant: Mutant, seeds: int, checks: frozenset[str]
     return seen
 
 
+def as_parameter(mutant: Mutant) -> object:
+    """CI tries the first bug for each set of invariants."""
+    is_first = mutant is next(one for one in MUTANTS if one.checks == mutant.checks)
+    return pytest.param(mutant, id=mutant.name, marks=() if is_first else pytest.mark.before_release)
+
+
+def test_each_edit_still_fits() -> None:
+    assert [one.name for one in MUTANTS for name, old, _ in one.edits if old not in (ROOT / name).read_text()] == []
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize("mutant", list(map(as_parameter, MUTANTS)))
 def test_a_bug_is_found(mutant: Mutant, tmp_path: Path) -> None:
-    shutil.copytree(ROOT / "yakt", tmp_path / "yakt", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(
+        ROOT / "yakt", tmp_path / "yakt", ignore=shutil.ignore_patterns("*.pyc.*")
+    )  # bytecode being written
     for name, old, new in mutant.edits:
         path = tmp_path / name
         text = path.read_text()

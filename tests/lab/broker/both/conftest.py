@@ -36,6 +36,12 @@ ONLY_REAL = {
 }
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """CI restarts only the simulated brokers. The same tests on real ones check the expectations, not YAKt."""
+    if item.path.name in ("test_failures.py", "test_exactly_once.py") and item.callspec.params["stage"] == "real":
+        item.add_marker(pytest.mark.before_release)
+
+
 def _configure(config: Config) -> Config:
     """Leaders stay where the tests put them, and a slow JVM does not lose its session."""
     controller = attrs.evolve(
