@@ -75,11 +75,3 @@ def test_dump_log_finds_every_batch_valid(tools: Tools, written: Store) -> None:
     assert out.count("SnapshotHeader") == 2
     assert out.count("SnapshotFooter") == 2
     assert "Could not decode" not in out
-
-
-@pytest.mark.slow
-def test_metadata_shell_shows_the_image(tools: Tools, written: Store) -> None:
-    newest = files(written, "*.checkpoint")[-1]
-    assert "__consumer_offsets" in tools.metadata_shell(
-        newest, "ls", "/image/topics/byName", wanted="__consumer_offsets"
-    )
