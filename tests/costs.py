@@ -1,7 +1,7 @@
 """Reports where the time of a run went, and how fast the machine was meanwhile.
 
 A test is charged with the CPU time of its worker and of all processes below that worker, also those that it shares with
-other tests. CPU time hardly depends on what the other workers do, so the figures of two runs can be compared.
+other tests. Idle servers use CPU time too, so the figures grow if other work makes the tests wait.
 """
 
 import os
