@@ -19,6 +19,7 @@ Topics and partitions:
     `partitions`, `partition_change`, `partition_jobs`: changes of one partition, and of all that a broker holds.
     `leader_election`, `eligible_leaders`, `replaced_disks`: which replica may lead.
     `preferred_leaders`, `periodic_elections`: elections in many partitions, on request and at intervals.
+    `catch_up`: the partitions in which the controller's own elections wait for a follower.
 
 Configs:
     `configs`, `config_rules`, `broker_configs`: changes of configs, and their validation.
