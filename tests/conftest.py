@@ -17,6 +17,7 @@ import trio
 
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.tools import Tools, running_tools
+from tests.support.archives import ONLY_DATA
 from yakt.errors import ConfigError
 from yakt.lab.dev.releases import find_release
 from yakt.ops.setup.certs import make_authority, make_certificates
@@ -94,9 +95,7 @@ def kafka_logs(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Metadata directories that Kafka's controllers have written; see testdata/README.md."""
     directory = tmp_path_factory.mktemp("kafka-logs")
     with tarfile.open(Path(__file__).parent / "testdata" / "kafka-logs.tar.xz") as archive:
-        # Filters are new in Python 3.11.4, and needed from 3.14 on.
-        filters = {"filter": "data"} if hasattr(tarfile, "data_filter") else {}
-        archive.extractall(directory, **filters)
+        archive.extractall(directory, **ONLY_DATA)
     return directory
 
 

@@ -11,6 +11,7 @@ import pytest
 
 from tests.ops.backup.commands import restore, start
 from tests.support import record_given_way
+from tests.support.archives import ONLY_DATA
 from tests.support.bad_days import ask_until, has, health, write
 from tests.support.cluster import ask, ok, steady
 from tests.support.record_release import ARCHIVES, read
@@ -24,7 +25,7 @@ from yakt.ops.log.verify import verify
 
 def unpack(path: Path, directory: Path) -> None:
     with tarfile.open(path) as archive:
-        archive.extractall(directory, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))
+        archive.extractall(directory, **ONLY_DATA)
 
 
 @pytest.fixture(params=RELEASES)

@@ -8,6 +8,7 @@ import pytest
 import trio.testing
 
 from tests.kafka.harness import KafkaServer, running_server
+from tests.support.archives import ONLY_DATA
 from yakt.metadata import commands as c
 from yakt.metadata.request import Request
 
@@ -17,8 +18,7 @@ def kafka_wire(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The frames that were recorded between Kafka's own brokers and controllers; see tests/testdata/README.md."""
     directory = tmp_path_factory.mktemp("kafka-wire")
     with tarfile.open(Path(__file__).parents[1] / "testdata" / "kafka-wire.tar.xz") as archive:
-        filters = {"filter": "data"} if hasattr(tarfile, "data_filter") else {}
-        archive.extractall(directory, **filters)
+        archive.extractall(directory, **ONLY_DATA)
     return directory
 
 

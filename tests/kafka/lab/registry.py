@@ -8,6 +8,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from tests.support.archives import ONLY_DATA
 from yakt.errors import ConfigError
 from yakt.lab.dev.releases import FETCH_S, cache_directory, java_major
 
@@ -51,5 +52,5 @@ def _download(directory: Path) -> Path:
     if (found := hashlib.sha256(path.read_bytes()).hexdigest()) != SHA256:
         raise ConfigError([f"{ARTIFACT} has the SHA-256 checksum {found}, but {SHA256} was expected"])
     with tarfile.open(path) as archive:
-        archive.extractall(directory / "unpacked", filter="data")
+        archive.extractall(directory / "unpacked", **ONLY_DATA)
     return directory / "unpacked"

@@ -10,6 +10,7 @@ import pytest
 import trio
 
 from tests.ops.open.files import LAST_SEGMENT, LOG, flip, opened, reading, remove
+from tests.support.archives import ONLY_DATA
 from yakt.batch import RecordBatch, UnknownControl
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Offset, Uuid
@@ -250,7 +251,7 @@ def test_nothing_of_kafka_is_skipped(kafka_logs: Path, name: str) -> None:
 
 def test_the_directory_and_the_backup_of_an_earlier_release_open(tmp_path: Path) -> None:
     with tarfile.open(Path(__file__).parents[2] / "testdata" / "releases" / "b8c3910.tar.xz") as archive:
-        archive.extractall(tmp_path, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))
+        archive.extractall(tmp_path, **ONLY_DATA)
     node, backup = opened(tmp_path / "node1"), opened(tmp_path / "backup")
     assert (node.image.skipped, node.voter_ids(), backup.image.end_offset) == (0, (1, 2, 3), 31)
 

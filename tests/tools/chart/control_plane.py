@@ -19,6 +19,7 @@ from typing import Any
 import attrs
 import pytest
 
+from tests.support.archives import ONLY_DATA
 from tests.support.polling import eventually
 
 CHART = Path(__file__).parents[3] / "tools" / "chart"
@@ -58,7 +59,7 @@ def released_chart(commit: str, directory: Path) -> Path:
     """Unpack the chart of an earlier commit into `directory`, or skip the test if the git history lacks that commit."""
     if run("git", "-C", CHART, "archive", "--output", directory / "old.tar", commit, status=None).returncode:
         pytest.skip(f"the history of the repository has no {commit}")
-    shutil.unpack_archive(directory / "old.tar", directory / "old", filter="data")
+    shutil.unpack_archive(directory / "old.tar", directory / "old", **ONLY_DATA)
     return directory / "old"
 
 
