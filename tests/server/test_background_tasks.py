@@ -45,7 +45,7 @@ from yakt.ops.setup.certs import make_authority, make_certificates
 from yakt.past.history import History
 from yakt.peer import dialling, links
 from yakt.raft.events import RoomChanged
-from yakt.server import memory, node, reading, service_manager
+from yakt.server import kafka_listener, memory, node, reading, service_manager
 from yakt.server.certificates import CertificateKeeper
 from yakt.server.crash_detection import CrashDetection
 from yakt.server.own_file import OwnFile
@@ -78,6 +78,7 @@ SUPERVISED = {
     "http listener": [(http._Server, "run")],
     "kafka listener": [(kafka, "serve")],
     "crash detection": [(CrashDetection, "run")],
+    "unenforced ACLs": [(kafka_listener, "_warn_of_acls")],
     "link to Kafka": [(KafkaLink, "run"), (KafkaLink, "_fetch"), (KafkaLink, "_confirm_reads")],
     "earlier histories": [(follower, "_trim_histories")],
     "warnings about the log": [(reading, "_warn_of_doubts")],
@@ -143,7 +144,7 @@ class Fault:
                 self.calls.append(scope)
                 try:
                     result = await real(*arguments)
-                    if name in ("set_first_password", "report"):  # These have nothing to do here, and return at once.
+                    if name in ("set_first_password", "report", "_warn_of_acls"):  # These have nothing to do here.
                         await trio.sleep_forever()
                     return result
                 finally:
