@@ -171,13 +171,13 @@ class SnapshotLoaded(msgspec.Struct, frozen=True):
 
 
 class TransferRequested(msgspec.Struct, frozen=True):
-    """An operator wants `to` to lead instead of this node (None: the voter that has most of the log)."""
+    """An operator wants `to` to lead instead of this node (None: the first of `Quorum.rank_successors`)."""
 
     to: NodeId | None
 
 
 class ShutdownRequested(msgspec.Struct, frozen=True):
-    """The node is about to stop. A leader resigns in favour of the voter that has most of the log."""
+    """The node is about to stop. A leader resigns in favour of the first of `Quorum.rank_successors`."""
 
 
 class AddVoterRequested(msgspec.Struct, frozen=True):
