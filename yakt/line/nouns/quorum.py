@@ -45,7 +45,7 @@ QUORUM = (
         text="Make another voter the active controller.",
         command=TransferLeadership,
         options=(
-            Option(key="to", type=ID, text="the new active controller (default: the voter with the most records)"),
+            Option(key="to", type=ID, text="the new active controller (default: the healthy voter with most records)"),
         ),
         reply=("leader", "epoch", "warning"),
         examples=(Example(line="QUORUM TRANSFER to=2", text="make node 2 the active controller"),),
