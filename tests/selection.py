@@ -31,7 +31,16 @@ _SHARING = (
     tuple(f"{_REAL}test_{name}.py" for name in ("clients", "demotion", "failures", "files", "same_records", "tools")),
 )
 """The tests of each of these units share a cluster. A unit is named after its first path."""
-_LONG = ("tests/lab/broker/both/", "tests/docs/test_pages.py", _REAL)
+_LONG = (
+    "tests/lab/broker/both/",
+    "tests/docs/test_pages.py",
+    "tests/test_versions.py",
+    "tests/tools/chart/test_releases.py",
+    "tests/bench/",
+    _REAL,
+    "tests/cluster/",
+    "tests/ops/backup/",
+)
 """Units with these paths start first, in this order, so that no worker is left alone with one of them at the end."""
 
 
