@@ -3,6 +3,7 @@
 import pytest
 
 from tests.controller.degraded import FAULTS, Fleet
+from tests.controller.probed_brokers import UNKNOWN
 from yakt.controller.auto_demotion import DELAYS_MAX, QUIET_S, REPEAT_S, SHRINK_DELAY_S, SHRINK_MEMORY_S
 from yakt.metadata.records import NoOpRecord
 from yakt.queries.in_words import in_words
@@ -309,3 +310,28 @@ def test_a_broker_that_was_demoted_by_hand_leaves_the_isrs_when_it_stalls():
     fleet.fail(0, "disk")
     fleet.run(10, replicates=False)
     assert fleet.takes_writes
+
+
+def blind_successor():
+    """The previous controller has reached all brokers, and a firewall hides all of them from the present one."""
+    fleet = Fleet()
+    for broker in fleet.brokers:
+        fleet.answer(broker, UNKNOWN)
+    fleet.fail_over()
+    fleet.run(20)
+    return fleet
+
+
+def test_a_controller_whose_probes_reach_nobody_still_demotes_a_stalled_broker():
+    fleet = blind_successor()
+    fleet.faults[0] = "disk"
+    fleet.run(20)
+    assert fleet.ever_shown == fleet.demoted == {0}
+
+
+def test_the_last_broker_that_an_opened_firewall_reveals_shows_no_sign():
+    fleet = blind_successor()
+    for broker in fleet.brokers:
+        fleet.fail(broker.id, None)
+    fleet.run(20)
+    assert not fleet.ever_shown

@@ -33,7 +33,7 @@ from enum import Enum, auto
 
 import attrs
 
-from yakt.controller.crashes import CrashDetector
+from yakt.controller.crashes import RETRY_KNOWN_MAX_S, CrashDetector
 from yakt.controller.delta import MetadataDelta
 from yakt.controller.sessions import BrokerSession, BrokerSessions
 from yakt.ids import Instant
@@ -102,6 +102,8 @@ class SignDetector:
         self._cluster_id = cluster_id
         self._last_fetch_at = -math.inf
         """When any unfenced broker last fetched."""
+        self._first_reached_at = math.inf
+        """When this controller first reached a broker. Until then, its probes may be blocked, and suspect nobody."""
         self.evidence: dict[int, Evidence] = {}
 
     def inherit(self, now: Instant) -> None:
@@ -151,12 +153,15 @@ class SignDetector:
         is_anybody_reached = crashes is not None and any(
             crashes.watched_ports(one) and not crashes.failing_ports(one) for one in self.evidence
         )
+        if is_anybody_reached:
+            self._first_reached_at = min(self._first_reached_at, clock)
+        do_probes_work = is_anybody_reached and clock - self._first_reached_at > 2 * RETRY_KNOWN_MAX_S
         found = []
         for row, known in brokers:
             session = known.session
             is_late = session.origin is None or clock - session.heartbeat_at > session.length_s / 2
             self._judge_fetches(known, clock, is_late)
-            self._judge_ports(known, row, crashes, is_excused=is_late or not is_anybody_reached)
+            self._judge_ports(known, row, crashes, is_excused=is_late or not do_probes_work)
             if known.reporters:
                 self._judge_reports(known, clock, is_late)
             if shown := known.signs_with(Status.SHOWN):
@@ -199,7 +204,8 @@ class SignDetector:
             known.unreachable_ports = tuple(sorted(ports.difference(accepting)))
             known.listening = Status.CLEAR
             if failing:
-                known.listening = Status.SUSPECT if max(failing.values()) >= FAILURES_SUSPECT else Status.UNPROVEN
+                is_suspect = max(failing.values()) >= FAILURES_SUSPECT and self._first_reached_at < math.inf
+                known.listening = Status.SUSPECT if is_suspect else Status.UNPROVEN
         if known.unreachable_ports:
             known.listening = Status.SHOWN
 
