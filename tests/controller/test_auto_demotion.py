@@ -335,3 +335,18 @@ def test_the_last_broker_that_an_opened_firewall_reveals_shows_no_sign():
         fleet.fail(broker.id, None)
     fleet.run(20)
     assert not fleet.ever_shown
+
+
+def test_a_failover_leaves_a_restarted_broker_its_time_to_rejoin():
+    fleet = Fleet()
+    fleet.fail(0, "paused")
+    fleet.run(5)
+    fleet.change_isr(1, 1, 2)
+    fleet.change_isr(2, 2, 1)
+    fleet.run(10)
+    fleet.fail(0, None)
+    fleet.restart(0)
+    fleet.run(2, replicates=False)
+    fleet.fail_over()
+    fleet.run(25, replicates=False)
+    assert not fleet.ever_shown

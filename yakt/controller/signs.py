@@ -118,6 +118,8 @@ class SignDetector:
                 known.fetching.status = Status.SHOWN
             if signs.dropped_by:
                 known.replicating.status = Status.SHOWN
+            elif len(known.reporters) > 1 and not self._state.image.partition_table.counts.led[broker_id]:
+                known.replicating.status = Status.UNPROVEN  # A broker that leads nothing may just have restarted.
 
     def note_fetch(self, broker_id: int, now: Instant) -> None:
         """A request for the log or for a snapshot has arrived from this replica id."""
