@@ -197,6 +197,14 @@ async def test_a_pause_of_a_controller_stops_nothing(kafka, nursery, paused, can
     assert (await kafka.roll(only="controllers"), kafka.canaries) == ("finished", canaries)
 
 
+async def test_failovers_of_other_controllers_are_not_blamed_on_the_canary(kafka, nursery):
+    kafka.voters = DEDICATED
+    for seconds in (20, 55, 90):
+        later(nursery, seconds, lambda: kafka.restart(1))
+        later(nursery, seconds, lambda: kafka.restart(3))
+    assert (await kafka.roll(only="controllers", timeout_s=1800), kafka.canaries[-1]) == ("finished", [2])
+
+
 async def test_pauses_of_two_canaries_are_not_added_up(kafka, nursery):
     kafka.voters = DEDICATED
     later(nursery, 20, lambda: kafka.restart(2))
@@ -235,6 +243,14 @@ async def test_a_refusal_of_a_restarted_broker_is_damage_but_its_silence_is_not(
     later(nursery, 1, lambda: kafka.silent.update({11: Doubt("no answer", is_lasting=is_lasting)}))
     later(nursery, 100, kafka.silent.clear)
     assert (await kafka.roll(timeout_s=1800)).startswith(outcome)
+
+
+async def test_the_time_between_two_short_refusals_is_not_damage(kafka, nursery):
+    refusal = {11: Doubt("wrong password", is_lasting=True)}
+    later(nursery, 1, lambda: kafka.silent.update(refusal))
+    later(nursery, 10, lambda: kafka.restart(11, down_s=90))
+    later(nursery, 105, kafka.silent.clear)
+    assert await kafka.roll(timeout_s=1800) == "finished"
 
 
 async def test_neither_shorter_damage_nor_a_long_catch_up_stops_the_roll(kafka, nursery):

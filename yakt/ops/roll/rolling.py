@@ -248,6 +248,7 @@ class Roll:
             raise _NotYetError(liveness.doubt.text)
         for one in brokers:
             if one not in liveness.unfenced:
+                self._harm_since.pop("damage", None)  # The operator may be repairing it.
                 raise _NotYetError(f"{self._server(one)} is down")
             if (doubt := liveness.silent.get(one)) is not None:
                 if doubt.is_lasting and one in self._file.having("restarted"):
@@ -330,7 +331,9 @@ class Roll:
                 f"{self._server(failed[0])} was back after its restart, but has not kept running. Read its log, undo "
                 "the change there, and start it by hand"
             )
-            self._raise_harm("failure", reason if check.description.quorum else check.description.doubts[0].text)
+            self._raise_harm("failure", reason)
+        if check.description.quorum is None and any(self._server(one).role == "controller" for one in ids):
+            self._raise_harm("damage", check.description.doubts[0].text)  # Any voter may be the cause.
         await self._require_undamaged(check)
         return check
 

@@ -156,11 +156,11 @@ class Check:
         return next(doubts, None) or next(self._absences(ids), None) or self._lag(ids)
 
     def is_down(self, server_id: int) -> bool:
-        """Whether a server is fenced or silent. Without an active controller, dedicated ones count as down."""
+        """Whether a server is known to be fenced or silent."""
         broker = self.description.brokers.get(server_id)
         problem = self._voters.get(server_id)
         is_silent = problem is not None and problem.code == ReasonCode.VOTER_SILENT
-        return is_silent or (broker.is_fenced if broker else self.description.quorum is None)
+        return is_silent or (broker is not None and broker.is_fenced)
 
     def _absences(self, ids: Collection[int]) -> Iterator[str]:
         for one in sorted(ids):
