@@ -47,7 +47,9 @@ def login_of(properties: Options) -> Login:
     source = _JAAS if path is None else f"the section KafkaClient of {path}"
     options = Options(jaas_options(properties.get(_JAAS, "")) if path is None else client_options(path, mechanism))
     login = _login(mechanism, properties, options, source)
-    options.warn_of_unread(source)
+    # After a quote or a semicolon within a password, the rest can look like an option.
+    glued = [name for name in options if any(sign + name in properties.data.get(_JAAS, "") for sign in "\"';")]
+    options.warn_of_unread(source, dict.fromkeys(glued, "what may be part of a value (check its quotes)"))
     return login
 
 

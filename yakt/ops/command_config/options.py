@@ -9,7 +9,8 @@ from yakt.metadata.printable import printable
 
 _NEEDLESS = re.compile(
     r"""
-    [^=]*= | ssl\.\w+\.(type|password)=.* | ssl\.protocol=TLS.* | (storeKey|doNotPrompt|refreshKrb5Config|user_.*)=.*
+    [^=]*= | ssl\.\w+\.(type=(JKS|JCEKS|PKCS12|PEM) | password=.*) | ssl\.protocol=TLS.*
+    | (storeKey|doNotPrompt|refreshKrb5Config|user_.*)=.*
     | sasl\.oauthbearer\.(method=oidc | grant\.type=client_credentials)
     | sasl\.[\w.]+\.class=org\.apache\.kafka\.[\w.]+\.
       (OAuthBearerLoginCallbackHandler | (Default|ClientCredentials|File)JwtRetriever)
