@@ -113,6 +113,8 @@ def test_every_security_property_of_kafka_is_classified(machine, stores):
         ("listener.name.ctrl.ssl.client.auth", "requested", "required"),
         ("listener.name.ctrl.plain.sasl.server.callback.handler.class", "", "my.Ldap"),
         ("listener.name.client.principal.builder.class", "org.apache.kafka.x.DefaultKafkaPrincipalBuilder", "my.Own"),
+        ("sasl.server.callback.handler.class", "org.apache.kafka.x.PlainServerCallbackHandler", "org.apache.kafka.My"),
+        ("ssl.engine.factory.class", "org.apache.kafka.x.DefaultSslEngineFactory", "my.DefaultSslEngineFactory"),
         ("ssl.enabled.protocols", "TLSv1.3,TLSv1.2", "TLSv1.3"),
         ("ssl.trustmanager.algorithm", "PKIX", "Spiffe"),
         ("sasl.enabled.mechanisms", "SCRAM-SHA-256", "SCRAM-SHA-512"),

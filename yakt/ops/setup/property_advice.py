@@ -37,7 +37,7 @@ _ADVICE = {
 _UNSUPPORTED = {
     r"authorizer\.class\.name=(?!org\.apache\.kafka\.metadata\.authorizer\.StandardAuthorizer$).+": "nodes decide "
     "as Kafka's StandardAuthorizer does: write this plug-in's rules as ACLs, and switch Kafka to that authorizer",
-    r"principal\.builder\.class=(?!org\.apache\.kafka\..*\.DefaultKafkaPrincipalBuilder$).+": "nodes run no "
+    r"principal\.builder\.class=.+": "nodes run no "
     "principal builder, and cannot read principals that brokers forward in a format of its own: switch Kafka to "
     f"ssl.principal.mapping.rules. {TO_ACCEPT}",
     r"sasl\.(login|\w+\.callback\.handler)\.class=.+": "nodes run no plug-in, and know only SCRAM credentials: give "
@@ -50,6 +50,9 @@ _UNSUPPORTED = {
     ),
 }
 """Why a security setting is an obstacle, by a pattern for `name=value`."""
+_DEFAULT_CLASS = re.compile(
+    r"org\.apache\.kafka\..*\.(Default(KafkaPrincipalBuilder|SslEngineFactory)|PlainServerCallbackHandler)"
+)
 _OF_ACCESS = re.compile(
     r"authorizer\.class\.name|super\.users|allow\.everyone\.if\.no\.acl\.found|listener\.security\.protocol\.map"
     r"|principal\.builder\.class|security\.providers|delegation\.token\.\w+\.key"
@@ -89,6 +92,8 @@ def is_security_setting(key: str, listener: str, protocol: str, mechanism: str) 
 
 def why_unsupported(key: str, value: str) -> str | None:
     """Why a node cannot do what this security setting asks for; None if it can."""
+    if _DEFAULT_CLASS.fullmatch(value):
+        return None
     _, name = _split(key)
     return next((why for form, why in _UNSUPPORTED.items() if re.fullmatch(form, f"{name}={value}", re.DOTALL)), None)
 
