@@ -34,6 +34,7 @@ OWN_PROTOCOL = "YAKt's voters have a protocol of their own"
 OLD = "no broker that is supported sends this version"
 KEPT = "Kafka refuses it without an authorizer; YAKt stores ACLs for the brokers that have one"
 ALONE = "the follower in this test does not know a leader"
+SENT_AWAY = "a broker of 4.3 or later would stay after UNKNOWN_LEADER_EPOCH, so YAKt answers BROKER_NOT_AVAILABLE"
 DIFFERENCES: dict[str, str] = {
     "apiversions-too-new-v5": "YAKt supports version 5, but the body of the request has version 4",
     "beginquorumepoch-current": OWN_PROTOCOL,
@@ -44,6 +45,8 @@ DIFFERENCES: dict[str, str] = {
     "describeacls-no-authorizer": KEPT,
     "describecluster-v0": OLD,
     "fetch-discovery-follower": ALONE,
+    "fetch-higher-epoch": SENT_AWAY,
+    "fetch-higher-epoch-follower": SENT_AWAY,
     "fetch-same-epoch-follower": ALONE,
     "fetch-v12-by-name": OLD,
     "fetchsnapshot-0-0": SNAPSHOT_ERRORS,
