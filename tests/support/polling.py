@@ -27,7 +27,7 @@ def eventually(look, holds=bool, *, within_s=HANGS_S, pause_s=0.1, ignoring=()):
 
 
 async def until(look, holds=bool, *, within_s=HANGS_S):
-    """The same in Trio. `look` may return an awaitable, which is cancelled at the deadline."""
+    """Poll as `eventually` does, in Trio. `look` may return an awaitable, which is cancelled at the deadline."""
     seen = "no result"
     with trio.move_on_after(within_s):
         for pause_s in _pauses(0.05):

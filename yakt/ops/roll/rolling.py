@@ -364,7 +364,7 @@ class Roll:
 
     @property
     def _voter_canaries(self) -> set[int]:
-        """The same for voters. One that has failed is watched again, because it may be between two crashes."""
+        """The voters to watch, until one has passed. A failed one is watched again: it may be between two crashes."""
         if any(entry.kept_running for entry in self._file.entries.values()):
             return set()
         return {one for one in self._done if self._server(one).role != "broker"}
