@@ -141,6 +141,8 @@ def set_up(purpose):
         say(f"creating {VENV}")
         make_venv()
     install(purpose)
+    # With PYTHONDONTWRITEBYTECODE, as in many containers, every start would compile the checkout again.
+    subprocess.run([PYTHON, "-P", "-m", "compileall", "-qq", ROOT / "yakt"], check=False)
     for stamp in stamps:
         stamp.write_bytes(project)
 

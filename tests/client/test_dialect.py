@@ -8,13 +8,13 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from rich.console import Console
 
 from yakt import cli
 from yakt.client.command_words import read_command
 from yakt.client.dialect import Dialect
 from yakt.client.output import wrap_line
 from yakt.client.shell.render import Renderer
+from yakt.client.styled_output import StyledOutput
 from yakt.client.translation import translate_line
 from yakt.errors import RefusedError
 from yakt.line.declarations import COMMANDS
@@ -60,7 +60,7 @@ def test_every_kind_of_advice_passes_through_sh(kind):
     commands = []
     for line in ODD_LINES:
         output = io.StringIO()
-        renderer = Renderer(Console(file=output, width=20), dialect=Dialect(options=OPTIONS))
+        renderer = Renderer(StyledOutput(output, width=20), dialect=Dialect(options=OPTIONS))
         renderer.begin(asked)
         renderer.show_text(reply(line).encode())
         commands.append(re.search(pattern, output.getvalue())[1])

@@ -32,7 +32,9 @@ def attach(monkeypatch, capsys):
 @pytest.fixture(params=["with rich", "without rich"])
 def shown(request, monkeypatch, capsys):
     if request.param == "without rich":
-        monkeypatch.setitem(sys.modules, "rich.console", None)
+        monkeypatch.setitem(sys.modules, "rich.cells", None)
+        for module in ("render", "tables"):
+            monkeypatch.delitem(sys.modules, f"yakt.client.shell.{module}", raising=False)
 
     def shown(*lines):
         printer = Printer(read_command(["ping", "--server", "n"]))

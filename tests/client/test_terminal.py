@@ -136,7 +136,9 @@ def test_the_lines_of_the_protocol_remain_available(setting, typed, monkeypatch)
     if "=" in setting:
         monkeypatch.setenv(*setting.split("="))
     else:
-        monkeypatch.setitem(sys.modules, "rich.console", None)
+        monkeypatch.setitem(sys.modules, "rich.cells", None)
+        for module in ("render", "tables"):
+            monkeypatch.delitem(sys.modules, f"yakt.client.shell.{module}", raising=False)
     assert typed("summary")[1][0].startswith("OK brokers=2 ")
 
 

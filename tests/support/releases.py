@@ -57,9 +57,7 @@ def released_pages(release: str) -> dict[str, str]:
 
 def run_release(sources: Path, *arguments: str) -> list[str]:
     """The command line that runs `yakt` from these sources."""
-    program = (
-        f"import sys; sys.path.insert(0, {str(sources)!r}); from yakt.cli import main; sys.exit(main(sys.argv[1:]))"
-    )
+    program = f"import sys; sys.path.insert(0, {str(sources)!r}); from yakt.cli import main; sys.exit(main())"
     return [sys.executable, "-c", program, *arguments]
 
 

@@ -12,6 +12,7 @@ import re
 import signal
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 
 from yakt import __version__
@@ -25,6 +26,7 @@ from yakt.client.output import (
     escape_unknown_characters,
     wrap_line,
 )
+from yakt.client.startup import long_lived_objects
 from yakt.errors import ConfigError, YaktError
 
 if TYPE_CHECKING:
@@ -122,10 +124,12 @@ def main(argv: Sequence[str] | None = None) -> int:
         signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
     words = list(sys.argv[1:] if argv is None else argv)
     escape_unknown_characters()
-    return contextvars.copy_context().run(_guard, lambda: _run(words))  # REWRITE_ADVICE ends with the run
+    context = contextvars.copy_context()  # REWRITE_ADVICE ends with the run
+    return context.run(_guard, lambda: _run(words, is_own_process=argv is None))
 
 
-def _run(words: Sequence[str]) -> int:
+def _run(words: Sequence[str], *, is_own_process: bool) -> int:
+    """Unless `is_own_process`, another program has called `main`: it is not forked, and keeps its garbage collector."""
     if not words or words[0] in ("-h", "--help"):
         print(_overview(), end="")
         return DONE if words else USAGE
@@ -146,8 +150,9 @@ def _run(words: Sequence[str]) -> int:
         if subcommand is None and near and words[0] != "hello":  # a line of the protocol, but close to "shell"
             print(f"yakt: there is no command {words[0]}; did you mean {near[0]}?", file=sys.stderr)
             return USAGE
-        return _run_line(words)
-    return _run_subcommand(words[0], subcommand, words[1:])
+        with long_lived_objects() if is_own_process else nullcontext():  # such a command writes no file
+            return _run_line(words)
+    return _run_subcommand(words[0], subcommand, words[1:], is_own_process=is_own_process)
 
 
 def subcommand_first(words: Sequence[str]) -> list[str]:
@@ -188,8 +193,10 @@ def _run_line(words: Sequence[str]) -> int:
     return one_shot.run(words)
 
 
-def _run_subcommand(name: str, subcommand: Subcommand, words: Sequence[str]) -> int:
-    module, parser = load_subcommand(name, subcommand)
+def _run_subcommand(name: str, subcommand: Subcommand, words: Sequence[str], *, is_own_process: bool) -> int:
+    with long_lived_objects() if is_own_process else nullcontext():
+        module, parser = load_subcommand(name, subcommand)
+    parser.set_defaults(is_own_process=is_own_process)
     if subcommand.runs_program:
         words, program = _split_at_dashes(words)
         parser.set_defaults(program=program)

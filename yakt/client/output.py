@@ -46,9 +46,6 @@ class Output:
                 self.failure = exc
             drop_output()
 
-    def flush(self) -> None:
-        """Do nothing, because `write` has flushed. With this method, the object can stand in for a file."""
-
 
 class Progress:
     """One line on the terminal, which is replaced again and again. Nothing is shown if standard error is no

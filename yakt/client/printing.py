@@ -13,6 +13,7 @@ from yakt.client.exit_status import DONE, TROUBLE, VERDICTS, status_of_end
 from yakt.client.lines import end_word
 from yakt.client.output import POLICY_ADVICE, Output, complain, printable_line
 from yakt.client.pages import Pages
+from yakt.client.styled_output import StyledOutput, counts_as_terminal
 from yakt.metadata.printable import printable
 
 if TYPE_CHECKING:
@@ -153,10 +154,8 @@ def _dialect_of_person(command: TypedCommand, source: Sequence[str]) -> "Dialect
 
 def _open_renderer(output: Output, dialect: "Dialect") -> "Renderer | None":
     try:
-        from rich.console import Console
-
         from yakt.client.shell.render import Renderer
     except ImportError:  # rich comes with the extra `shell`
         return None
-    console = Console(file=output, force_terminal=True)  # type: ignore[arg-type]  # rich only writes and flushes
-    return Renderer(console, errors=Console(stderr=True), keeps_ok_line=True, dialect=dialect)
+    errors = StyledOutput(sys.stderr, is_terminal=counts_as_terminal(sys.stderr))
+    return Renderer(StyledOutput(output, is_terminal=True), errors, keeps_ok_line=True, dialect=dialect)

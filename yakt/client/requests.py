@@ -3,7 +3,7 @@
 import math
 from collections.abc import Callable, Mapping, Sequence
 
-import attrs
+import msgspec
 
 from yakt.client.replies import Result
 from yakt.errors import RefusedError
@@ -24,8 +24,7 @@ LOGIN_S = 10.0
 """A node answers within this time whether a password is right; a wrong one takes longer."""
 
 
-@attrs.frozen
-class ClientRequest:
+class ClientRequest(msgspec.Struct, frozen=True):
     """A line to send.
 
     `is_write`: it may change something. `is_for_leader`: the leader carries it out, so it is best sent there.

@@ -8,7 +8,6 @@ import functools
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Literal, TypeAlias
 
-import attrs
 import msgspec
 
 from yakt.line.arguments import ArgumentType
@@ -19,10 +18,10 @@ client's own connection."""
 
 WORD_SIZE_MAX = 32
 """Longer than any word of a command. Longer words are shortened where a refusal shows them, and not compared."""
+_OWN_NAME = ("",)
 
 
-@attrs.frozen(kw_only=True)
-class Argument:
+class Argument(msgspec.Struct, frozen=True, kw_only=True):
     """An argument by position. `repeated`: there may be several; only the last argument can have this.
 
     `fields` are the fields of the command that it fills, by default one with the argument's own name. If there are
@@ -32,17 +31,16 @@ class Argument:
     name: str
     type: ArgumentType
     text: str
-    fields: tuple[str, ...] = attrs.field()
+    fields: tuple[str, ...] = _OWN_NAME
     required: bool = True
     repeated: bool = False
 
-    @fields.default
-    def _own_name(self) -> tuple[str, ...]:
-        return (self.name,)
+    def __post_init__(self) -> None:
+        if self.fields is _OWN_NAME:
+            msgspec.structs.force_setattr(self, "fields", (self.name,))
 
 
-@attrs.frozen(kw_only=True)
-class Option:
+class Option(msgspec.Struct, frozen=True, kw_only=True):
     """An argument with a key, `key=value`. `fields` as for `Argument`, by default the key with `_` for `-`.
 
     `waits`: its value is a time in ms that the command waits on purpose. It is added to the default of `timeout=`.
@@ -52,14 +50,14 @@ class Option:
     key: str
     type: ArgumentType
     text: str
-    fields: tuple[str, ...] = attrs.field()
+    fields: tuple[str, ...] = _OWN_NAME
     required: bool = False
     waits: bool = False
     secret: bool = False
 
-    @fields.default
-    def _own_name(self) -> tuple[str, ...]:
-        return (self.key.replace("-", "_"),)
+    def __post_init__(self) -> None:
+        if self.fields is _OWN_NAME:
+            msgspec.structs.force_setattr(self, "fields", (self.key.replace("-", "_"),))
 
 
 class FreeOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,8 +94,7 @@ class Example(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
 
-@attrs.frozen(kw_only=True, eq=False)
-class CommandSpec:
+class CommandSpec(msgspec.Struct, frozen=True, kw_only=True, eq=False, dict=True):
     """The declaration of one command: its line, and the class of the command that the line stands for.
 
     `defaults` are values of fields that no argument fills, or whose argument may be left out although the class has no
@@ -114,7 +111,7 @@ class CommandSpec:
     options: tuple[Option, ...] = ()
     free: FreeOptions | None = None
     joint: tuple[JointField, ...] = ()
-    defaults: Mapping[str, object] = attrs.field(factory=dict)
+    defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
     paged: bool = False
     works_ms: int = 0
     refuse: Callable[[Mapping[str, object]], None] | None = None
@@ -122,15 +119,14 @@ class CommandSpec:
     rows: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     examples: tuple[Example, ...] = ()
-    words: tuple[str, ...] = attrs.field(init=False)
-    _by_key: dict[str, Option] = attrs.field(init=False, repr=False)
 
-    @words.default
-    def _words(self) -> tuple[str, ...]:
+    @functools.cached_property
+    def words(self) -> tuple[str, ...]:
+        """The words of the name."""
         return tuple(self.name.split(" "))
 
-    @_by_key.default
-    def _index(self) -> dict[str, Option]:
+    @functools.cached_property
+    def _by_key(self) -> dict[str, Option]:
         return {option.key: option for option in self.options}
 
     def option(self, key: str) -> Option | None:

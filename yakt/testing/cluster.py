@@ -164,7 +164,7 @@ class KafkaCluster:
         with open(reading, "rb") as report, selectors.DefaultSelector() as selector:
             with open(writing, "wb"), (directory / "brokers.log").open("wb") as log:
                 self._process = subprocess.Popen(
-                    yakt_command(str(directory), str(os.getpid()), str(writing), module="yakt.testing.process"),
+                    yakt_command(str(directory), str(os.getpid()), str(writing), module="yakt.testing.child"),
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,

@@ -1,4 +1,4 @@
-"""The child process of a `KafkaCluster`: `python -m yakt.testing.process DIRECTORY PARENT PIPE`.
+"""The child process of a `KafkaCluster`: `python -m yakt.testing.child DIRECTORY PARENT PIPE`.
 
 This process runs the brokers that `cluster.json` in the directory describes, and starts the nodes as its own children.
 When all are ready, it writes their addresses and a control port to the pipe. It avoids standard output, because
@@ -32,6 +32,7 @@ from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.orders import fail_order
 from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import consecutive_ports, dev_configs, for_brokers, with_policies
+from yakt.lab.dev.forks import Fork, open_forks
 from yakt.lab.dev.processes import ProcessError, first_exception
 from yakt.lab.sessions.orders import Action, Order, OrderError
 from yakt.metadata.rows import PartitionRow
@@ -143,7 +144,7 @@ def _access(directory: Path, wanted: Any) -> Access:
     return Access(protocols, wanted["advertise"], certificate)
 
 
-async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
+async def _run(directory: Path, wanted: Any, access: Access, pipe: int, forks: Sequence[Fork]) -> None:
     config = BrokerConfig(wanted["config"], wanted["brokers"], *access.protocols, is_strict=wanted["strict"])
     first_port = wanted["port"]
     fixed_ports = range(first_port, first_port + wanted["brokers"] * len(access.listeners))
@@ -153,12 +154,14 @@ async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
     configs = with_authorizer(configs, config.access_rules)
     configs = with_policies(configs, parse_policies(wanted["topic_policies"], "topic_policies"))
     async with (
-        open_cluster(configs, directory, _report) as nodes,
+        open_cluster(configs, directory, _report, forks=forks) as nodes,
         open_brokers(configs, Layout(ports, wanted["memory"], config, access), _report) as brokers,
     ):
         try:
             for node_id in nodes.nodes:
                 nodes.start(node_id)
+            for node_id, fork in zip(nodes.nodes, forks, strict=False):  # `ps` cannot tell forks apart
+                _report(f"node {node_id} is process {fork.pid}")
             await nodes.wait_serving()
             if access.has_sasl:
                 async with open_client([one.line.advertised for one in configs], timeout=USERS_S) as client:
@@ -217,11 +220,8 @@ def main() -> None:
         _tell(pipe, refused=f"the certificates cannot be created: {exc}")
     else:
         try:
-            trio.run(_run_until_ended, parent, partial(_run, directory, wanted, access, pipe))
+            with open_forks(wanted["nodes"]) as forks:
+                trio.run(_run_until_ended, parent, partial(_run, directory, wanted, access, pipe, forks))
         except* ConfigError as group:
             _tell(pipe, failed=str(first_exception(group)))
     shutil.rmtree(directory, ignore_errors=True)
-
-
-if __name__ == "__main__":
-    main()

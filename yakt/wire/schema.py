@@ -24,7 +24,6 @@ from functools import cache
 from types import NoneType, UnionType
 from typing import Annotated, Any, Generic, TypeAlias, TypeVar, Union, get_args, get_origin, get_type_hints
 
-import attrs
 import msgspec
 
 from yakt.ids import Uuid
@@ -179,8 +178,7 @@ def field(type: "Type", *, since: int = 0, until: int | None = None, tag: int | 
     return FieldDeclaration(type, since, until, tag)
 
 
-@attrs.frozen(eq=False)
-class Struct(Generic[T]):
+class Struct(msgspec.Struct, Generic[T], frozen=True, eq=False):
     """The fields of a class, in the order on the wire.
 
     `keeps_tags`: unknown tagged fields go into its attribute `tags`.
@@ -273,7 +271,9 @@ def _type_of(hint: Any, repeats: bool = False) -> Type:
 
 def _defaults(cls: type[Any]) -> Mapping[str, object]:
     """The fields of the class, in its own order, each with its default or MISSING."""
-    if attrs.has(cls):
+    if hasattr(cls, "__attrs_attrs__"):
+        import attrs  # a single command needs this module, but no attrs class
+
         return {one.name: MISSING if one.default is attrs.NOTHING else one.default for one in attrs.fields(cls)}
     if issubclass(cls, tuple) and hasattr(cls, "_fields"):
         given_defaults: Mapping[str, object] = getattr(cls, "_field_defaults", {})

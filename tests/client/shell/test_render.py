@@ -4,15 +4,15 @@ import io
 import time
 
 import pytest
-from rich.console import Console
 
 from yakt.client.replies import parse_line
 from yakt.client.shell.render import Renderer
+from yakt.client.styled_output import StyledOutput
 
 
 def shown(*lines: str, width: int = 80) -> list[str]:
     output = io.StringIO()
-    renderer = Renderer(Console(file=output, width=width))
+    renderer = Renderer(StyledOutput(output, width=width))
     for line in lines:
         renderer.show(parse_line(line.encode()))
     return [line.rstrip() for line in output.getvalue().splitlines()]

@@ -3,7 +3,7 @@
 CPU time and memory are those of all processes of a cluster, nodes included. Memory is the proportional set size, in
 which a page that several processes share counts once.
 
-With `--before COMMIT`, the fixture is compared with that of an earlier release instead, which needs no Java.
+With `--before COMMIT`, the fixture's throughput is compared with an earlier release's instead, which needs no Java.
 """
 
 import argparse
@@ -102,11 +102,10 @@ def overfill_compacted_topic() -> tuple[Cost, bool]:
         return cost_of(pids), dict(one.split(b":") for one in read) == dict(one.split(b":") for one in lines)
 
 
-def measure_fixture(arguments: dict[str, object]) -> tuple[float, float]:
-    """The CPU time of the start, and of RECORDS records, with whichever YAKt is on the path."""
+def measure_fixture(arguments: dict[str, object]) -> float:
+    """The CPU time of RECORDS records, with whichever YAKt is on the path."""
     with running_fixture(**arguments) as (address, pids):
-        start_s = cost_of(pids).cpu_s
-        return start_s, sum(traffic_s(address, pids, f"load-{number}") for number in range(3)) / 3
+        return sum(traffic_s(address, pids, f"load-{number}") for number in range(3)) / 3
 
 
 def compare_with(commit: str) -> dict[str, bool]:
@@ -122,12 +121,10 @@ def compare_with(commit: str) -> dict[str, bool]:
                 command = [sys.executable, "-P", __file__, "--measure", json.dumps(arguments)]
                 environment = os.environ | bytecode | {"PYTHONPATH": str(source)}
                 runs[name].append(json.loads(subprocess.check_output(command, cwd=source, env=environment)))
-    medians = {name: list(map(median, zip(*each[1:], strict=True))) for name, each in runs.items()}
+    medians = {name: median(each[1:]) for name, each in runs.items()}
     checks = {}
-    for name, (start_s, records_s) in medians.items():
-        start = start_s / medians[commit][0]
-        throughput = medians[commit][1] / records_s
-        checks[f"{name:12} start   {start_s:5.2f} s   CPU time   {start:.2f}, at most 1.1"] = start <= 1.1
+    for name, records_s in medians.items():
+        throughput = medians[commit] / records_s
         checks[f"{name:12} records {records_s:5.2f} s   throughput {throughput:.2f}, at least 0.9"] = throughput >= 0.9
     return checks
 

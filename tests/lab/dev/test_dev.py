@@ -32,7 +32,8 @@ from yakt.client import trio_connection
 from yakt.lab.dev import configs
 trio_connection.CONNECT_S = {HANGS_S}
 configs.CONF = Path({str(conf)!r})
-sys.exit(main(["dev", "--base-port", "0", *sys.argv[1:]]))
+sys.argv[1:1] = ["dev", "--base-port", "0"]
+sys.exit(main())
 """
     return [sys.executable, "-c", run]
 

@@ -143,12 +143,13 @@ async def _run_prompt(
     from yakt.client.invocation import find_dialect
     from yakt.client.shell.prompt import make_prompt
     from yakt.client.shell.render import Renderer
+    from yakt.client.styled_output import StyledOutput
 
     prompt = make_prompt(servers, login)
     _restore_terminal_when_killed()
     with patch_stdout(raw=True):
         console = Console(file=sys.stdout, force_terminal=True)
-        renderer = Renderer(console, dialect=find_dialect(options, at_prompt=True))
+        renderer = Renderer(StyledOutput(sys.stdout, is_terminal=True), dialect=find_dialect(options, at_prompt=True))
 
         def show(text: str, line: ReplyLine) -> None:
             if form is not None:

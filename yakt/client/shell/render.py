@@ -1,11 +1,9 @@
 """Shows replies to people, in the shell and for `yakt` at a terminal: tables, sentences, and errors with their hints.
 
-Text is printed with `Console.out`, which knows neither markup nor emoji codes, after `printable` has escaped it.
+All text is escaped with `printable` before it is printed.
 """
 
 from contextlib import suppress
-
-from rich.console import Console
 
 from yakt.client.dialect import Dialect
 from yakt.client.output import POLICY_ADVICE, printable_line, wrap_line
@@ -13,6 +11,7 @@ from yakt.client.pages import has_option
 from yakt.client.replies import parse_line
 from yakt.client.shell import acl_rows
 from yakt.client.shell.tables import key_lines, lay_out, local_time, shown_pairs
+from yakt.client.styled_output import StyledOutput
 from yakt.client.terminal_help import TerminalHelp
 from yakt.errors import RemoteProtocolError
 from yakt.line.replies import ReplyLine, format_value
@@ -41,8 +40,8 @@ class Renderer:
 
     def __init__(
         self,
-        console: Console,
-        errors: Console | None = None,
+        console: StyledOutput,
+        errors: StyledOutput | None = None,
         *,
         keeps_ok_line: bool = False,
         dialect: Dialect | None = None,
@@ -53,6 +52,7 @@ class Renderer:
         self._looked_up: dict[str, ReplyLine] = {}
         self._help = TerminalHelp(self.dialect)
         self._console = console
+        self._print = console.print
         self._errors = errors or console
         self._keeps_ok_line = keeps_ok_line
         self._command = ""
@@ -132,10 +132,7 @@ class Renderer:
     def _typed(self, line: object) -> str:
         return printable(self.dialect.command(str(line)))
 
-    def _print(self, text: str, style: str | None = None, end: str = "\n") -> None:
-        self._console.out(text, style=style, end=end, highlight=False)
-
-    def _print_wrapped(self, text: str, style: str | None = None) -> None:
+    def _print_wrapped(self, text: str, style: str = "") -> None:
         self._print(wrap_line(printable(text), self._console.width), style)
 
     def _show_rows(self) -> None:
@@ -156,7 +153,7 @@ class Renderer:
         if (heading := title + table.heading) != self._heading:
             self._print(f"\n{heading}" if self._heading else heading, "bold")
             self._heading = heading
-        print("\n".join(table.lines), file=self._console.file, flush=True)  # rich is slow for so much plain text
+        self._print("\n".join(table.lines))
         self._hidden += [key for key in table.hidden if key not in self._hidden]
 
     def _show_ok(self, pairs: Pairs) -> None:
@@ -196,7 +193,7 @@ class Renderer:
         if not error.name.startswith(("BAD_", "UNKNOWN_")):  # those repeat what was typed, and advise only in the hint
             text = self.dialect.sentence(text)
         message = wrap_line(printable(f"{code} {text}"), self._errors.width)
-        self._errors.out(code, style=None if self._keeps_ok_line else "red", end="", highlight=False)
+        self._errors.print(code, style="" if self._keeps_ok_line else "red", end="")
         lines = message.removeprefix(code).split("\n")
         if near := pairs.get("near") or pairs.get("did-you-mean"):
             is_option = error.name == "BAD_ARGUMENT" and "near" not in pairs  # without its =, it would be an argument
@@ -211,9 +208,9 @@ class Renderer:
             lines.append("  log in with --user USER, which asks for the password or takes $YAKT_PASSWORD")
         elif pairs.get("hint") is not None:
             lines.append(f"  try: {self._typed(pairs['hint'])}")
-        self._errors.out("\n".join(map(printable, lines)), highlight=False)
+        self._errors.print("\n".join(map(printable, lines)))
         if pairs.get("applied") == "maybe":
-            self._errors.out("  The command may have been carried out.", style="yellow", highlight=False)
+            self._errors.print("  The command may have been carried out.", style="yellow")
 
 
 def _describe_change(row: ReplyLine) -> str:

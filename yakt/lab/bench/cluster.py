@@ -22,6 +22,7 @@ from yakt.errors import ConfigError
 from yakt.lab.bench.connections import BenchError, connect, exchange
 from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
 from yakt.lab.dev.configs import dev_configs
+from yakt.lab.dev.forks import Fork
 from yakt.lab.dev.processes import describe_end
 from yakt.net.address import Address
 from yakt.storage.files import sync_file
@@ -88,7 +89,7 @@ class Nodes:
         return [config.line.listen for config in self.configs]
 
     @property
-    def processes(self) -> dict[int, "subprocess.Popen[bytes]"]:
+    def processes(self) -> dict[int, "subprocess.Popen[bytes] | Fork"]:
         """The latest process of each node that has had one."""
         return {node.id: node.process for node in self.cluster.nodes.values() if node.process is not None}
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from itertools import zip_longest
 from pathlib import Path
 
 import attrs
@@ -14,6 +15,7 @@ from yakt.ids import NodeId
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.configs import format_config
+from yakt.lab.dev.forks import Fork
 from yakt.lab.dev.own_command import yakt_command
 from yakt.lab.dev.processes import Process, ProcessError, Report
 from yakt.lab.dev.releases import Release
@@ -156,13 +158,15 @@ async def open_cluster(
     report: Report,
     *,
     command: Callable[[Path], list[str]] = serve_command,
+    forks: Sequence[Fork] = (),
 ) -> AsyncIterator[Cluster]:
     """Create a cluster of these nodes; `start` starts them. Running processes are stopped gracefully on exit.
 
     Their configuration and log files are in `directory`. Raises ConfigError if it cannot be written to.
+    A node's first start uses one of the `forks`, if there are any.
     """
     nodes: dict[NodeId, NodeProcess] = {}
-    for config in configs:
+    for config, fork in zip_longest(configs, forks):
         path = directory / f"node{config.node.id}.toml"
         try:
             path.write_text(format_config(config), encoding="utf-8")
@@ -176,6 +180,7 @@ async def open_cluster(
             config_path=path,
             line_address=config.line.advertised,
             command=command,
+            fork=fork,
         )
     async with trio.open_nursery() as nursery:
         cluster = Cluster(nodes, report, nursery, directory)

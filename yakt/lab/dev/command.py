@@ -24,10 +24,8 @@ from yakt.lab.broker.limits import BROKERS_MAX, MECHANISMS, MEMORY
 from yakt.lab.broker.options import PROTOCOLS
 from yakt.lab.dev.broker_flags import check_simulated, choose_ports, read_broker_options, read_settings
 from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
-from yakt.lab.dev.configs import (
-    BASE_PORT,
-    with_policies,
-)
+from yakt.lab.dev.configs import BASE_PORT, with_policies
+from yakt.lab.dev.forks import Fork, open_forks
 from yakt.lab.dev.listeners import ClientListeners
 from yakt.lab.dev.processes import first_exception
 from yakt.lab.dev.releases import DEFAULT, TRIED, Release, find_release
@@ -189,9 +187,12 @@ def run(arguments: argparse.Namespace) -> int:
             access = Access(protocols, arguments.advertise, certificate, node_user)
             config = BrokerConfig(settings, len(ports), *protocols, is_strict=arguments.strict)
             layout = Layout(ports, memory, config, access)
-            return trio.run(functools.partial(run_with, simulated=layout))
-        brokers = [(*place, release) for place, release in zip(ports.items(), releases, strict=True)]
-        return trio.run(functools.partial(run_with, brokers=brokers, settings=settings, certificate=certificate))
+            run_with = functools.partial(run_with, simulated=layout)
+        else:
+            brokers = [(*place, release) for place, release in zip(ports.items(), releases, strict=True)]
+            run_with = functools.partial(run_with, brokers=brokers, settings=settings, certificate=certificate)
+        with open_forks(len(configs) if arguments.is_own_process else 0, with_http=not install) as forks:
+            return trio.run(functools.partial(run_with, forks=forks))
     except BaseExceptionGroup as group:
         expected, others = group.split(
             lambda exc: isinstance(exc, ConfigError) or (isinstance(exc, OSError) and exc.errno in OUTPUT_ERRORS)
@@ -238,6 +239,7 @@ async def run_dev(
     certificate: Path | None = None,
     topics: Mapping[str, int | None] | None = None,
     is_temporary: bool = False,
+    forks: Sequence[Fork] = (),
 ) -> int:
     """Run these nodes and real brokers (id, port, release) until told to stop. Returns the exit status.
 
@@ -250,8 +252,9 @@ async def run_dev(
     listeners = listeners or ClientListeners(("PLAINTEXT",), directory / "certs")
     first_ports = {broker_id: port for broker_id, port, _ in brokers}
     is_new = not any(config.node.data.exists() for config in configs)
+    report = _say if is_tour else _report
     with open_ending_signals() as signals:
-        async with open_cluster(configs, directory, _say if is_tour else _report, command=command) as cluster:
+        async with open_cluster(configs, directory, report, command=command, forks=forks) as cluster:
             for broker_id, port, release in brokers:
                 broker = cluster.add_broker(broker_id, port, release, replication=min(3, len(brokers)))
                 if certs is not None:

@@ -21,14 +21,19 @@ WATCH_S = 1.0
 def main() -> None:
     """Arrange to be killed when the parent exits, and then exec the program."""
     if sys.platform == "linux":
-        if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0) != 0:
-            sys.exit(f"prctl: {os.strerror(ctypes.get_errno())}")
+        set_death_signal()
     else:
         _start_watching()
     if _has_parent_ended(0):
         sys.exit(1)
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.execv(sys.argv[1], sys.argv[1:])
+
+
+def set_death_signal() -> None:
+    """Have Linux kill this process when its parent ends. Raises OSError."""
+    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0) != 0:
+        raise OSError(f"prctl: {os.strerror(ctypes.get_errno())}")
 
 
 def _start_watching() -> None:

@@ -22,6 +22,7 @@ import trio
 
 from yakt.errors import YaktError
 from yakt.lab.dev import die_with_parent
+from yakt.lab.dev.forks import Fork
 from yakt.metadata.printable import printable
 
 _POLL_S = 0.005
@@ -49,10 +50,11 @@ class Process(ABC):
     log_path: Path
     report: Report
     state: State = "down"
-    process: "subprocess.Popen[bytes] | None" = None
+    process: "subprocess.Popen[bytes] | Fork | None" = None
     last_lines: deque[str] = attrs.field(factory=lambda: deque(maxlen=_LAST_LINES))
     on_line: Callable[[str], None] = lambda _line: None
     """Called with each line of the program's output."""
+    _fork: Fork | None = None
     _end_is_expected: bool = False
     _has_served: bool = False
     _state_changed: trio.Event = attrs.field(factory=trio.Event)
@@ -81,15 +83,18 @@ class Process(ABC):
             command = self.command()
         except OSError as exc:
             raise ProcessError(f"{self.name} cannot be started: {exc.filename}: {exc.strerror}") from None
-        # Call this from the main thread: die_with_parent ends the process together with the thread that started it.
-        self.process = subprocess.Popen(
-            [sys.executable, "-I", "-S", die_with_parent.__file__, *command],
-            stdin=_pipe_to_children(),
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-            bufsize=0,
-        )
+        if self._fork is not None and self.process is None:
+            self._fork.serve(config_path=command[-1])
+            self.process = self._fork
+        else:  # Call this from the main thread: die_with_parent ends the process with the thread that started it.
+            self.process = subprocess.Popen(
+                [sys.executable, "-I", "-S", die_with_parent.__file__, *command],
+                stdin=_pipe_to_children(),
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+                bufsize=0,
+            )
         self.last_lines.clear()
         self._end_is_expected = False
         self.become("starting")
@@ -164,7 +169,7 @@ class Process(ABC):
         if self.state == "down":
             raise ProcessError(f"{self.name} is down; `start {self.id}` starts it")
 
-    async def _attend(self, process: "subprocess.Popen[bytes]") -> None:
+    async def _attend(self, process: "subprocess.Popen[bytes] | Fork") -> None:
         """Keep the log of one process, and report how it ended."""
         assert process.stdout is not None
         # The stream closes the descriptor that it is given, and Popen would close the same one again.
@@ -179,6 +184,7 @@ class Process(ABC):
                 else:
                     await self._keep_log(stream, log.write)
         await self.wait_ended()
+        assert process.returncode is not None
         how = describe_end(process.returncode)
         if self._end_is_expected:
             self.report(f"{self.name} {how}")
