@@ -70,13 +70,17 @@ def test_page(name: str, typist: Typist) -> None:
 
 
 def earlier_pages():
-    """The pages of earlier releases whose commands no later page has in the same order. CI types the last release's."""
+    """The pages of earlier releases whose commands no later page has in the same order.
+
+    CI types those of the last release, except for a page that has only been shortened since.
+    """
     later_pages = list(PAGES.values())
     for release in reversed(releases_since("53bb25c1")):
-        marks = () if release == RELEASES[-1] else pytest.mark.before_release
         for name, text in released_pages(release).items():
             steps = steps_of(text)
             if not any(is_part_of(steps, later) for later in later_pages):
+                was_shortened = Path(name).name in PAGES and is_part_of(PAGES[Path(name).name], steps)
+                marks = () if release == RELEASES[-1] and not was_shortened else pytest.mark.before_release
                 yield pytest.param(steps, id=f"{release}:{name}", marks=marks)
             later_pages.append(steps)
 

@@ -43,5 +43,10 @@ def test_the_figures_follow_from_the_tables_of_the_manual():
     assert f"Kafka is ahead with up to {ahead:.0f} brokers" in readme
 
 
-def test_every_page_of_the_manual_is_linked():
-    assert [page.name for page in (ROOT / "docs").glob("*.md") if f"(docs/{page.name}" not in README] == []
+def test_the_table_leads_to_every_page_once_by_the_parts_of_the_manual():
+    _, *rows = re.findall(r"^\| (.*?) \| (.*) \|$", README.partition("## The manual")[2], re.M)
+    assert [part for part, _ in rows] == [
+        "Start", "Test programs", "Tools for any Kafka", "Run the quorum", "When it breaks", "Interfaces", "Project",
+    ]  # fmt: skip
+    linked = [name for _, links in rows for name in re.findall(r"\(docs/([^#)]+)\)", links)]
+    assert sorted(linked) == sorted(page.name for page in (ROOT / "docs").glob("*.md"))

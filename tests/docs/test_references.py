@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from yakt.http.rest.routes import ROUTES
+
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", *(ROOT / "docs").glob("*.md"), *(ROOT / "yakt").rglob("*.md")]
 SOURCES = [path for name in ("yakt", "tests", "tools", "conf") for path in (ROOT / name).rglob("*.*")]
@@ -45,6 +47,14 @@ def test_the_guide_to_the_code_names_what_is_there() -> None:
     names = re.findall(r"`([a-z_]+/[a-z_/]*(?:\.py)?)`", (ROOT / "yakt" / "README.md").read_text(encoding="utf-8"))
     assert len(names) > 30
     assert [name for name in names if not (ROOT / "yakt" / name).exists() and not (ROOT / name).exists()] == []
+
+
+def test_the_page_on_http_lists_every_route() -> None:
+    page = (ROOT / "docs" / "http.md").read_text(encoding="utf-8")
+    rows = re.findall(r"^\| `(/v1/\S+)` \|(.*)", page, re.MULTILINE)
+    listed = {(method, path) for path, methods in rows for method in re.findall("[A-Z]+", methods)}
+    listed.update(re.findall(r"`([A-Z]+) (/v1/metadata/\w+)`", page))
+    assert listed == {(route.method, route.path) for route in ROUTES if not route.text.startswith("Always refused")}
 
 
 OLD_RELEASE = r"(?<![\d.])0\.[0-3]\.\d+(?!\.?\d)|(?:[Rr]elease|YAKt) 0\.[0-3]\b(?! ?(?:m?s|to)\b)"
