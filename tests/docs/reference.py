@@ -21,6 +21,7 @@ from yakt.config.settings import Between, Form
 from yakt.errors import RefusedError
 from yakt.http.problems import status_of
 from yakt.kafka.apis import APIS
+from yakt.lab.broker.config import FIXED_SETTINGS, SETTINGS
 from yakt.line.common_options import PAGING, SHARED, keys_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.help import help_lines
@@ -109,6 +110,16 @@ def _default(value: object) -> str:
     return "" if value is None else f'`"{value}"`' if isinstance(value, str) else f"`{value}`"
 
 
+def _simulated_brokers() -> Iterator[str]:
+    yield "## Settings of simulated brokers"
+    yield "These are not keys of a node's file. The [test cluster](testing.md#settings) takes them as `config=`."
+    defaults = {name: "" if default in (None, "") else f"`{default}`" for name, (default, _) in SETTINGS.items()}
+    yield _table(("setting", "default"), [(f"`{name}`", defaults[name]) for name in sorted(defaults)])
+    yield "Some more settings are accepted only with the value that describes what simulated brokers do anyway:"
+    rows = [(f"`{name}`", f"`{values[0]}`", why) for name, (values, why) in FIXED_SETTINGS.items()]
+    yield _table(("setting", "value", "because the brokers"), rows)
+
+
 def configuration() -> str:
     """Raises AssertionError for a setting that the example file does not explain."""
     explained, parts = _explanations(), list[str]()
@@ -125,6 +136,7 @@ def configuration() -> str:
         "from, and `yakt check-config FILE…` checks them. "
         f"The tables {' and '.join(f'[{name}]' for name in file._REQUIRED)} are required.",
         *parts,
+        *_simulated_brokers(),
     )
 
 
