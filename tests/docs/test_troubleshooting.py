@@ -26,8 +26,8 @@ RELEASED_CODES = """
 
 
 def entries(heading):
-    """The name, the meaning and the advice in each row of the tables whose first column has this heading."""
-    tables = re.findall(rf"^\| {heading} \| what it means \| what to do \|\n.*\n((?:\|.*\n)+)", PAGE, re.MULTILINE)
+    """The name and the advice in each row of the tables whose first column has this heading."""
+    tables = re.findall(rf"^\| {heading} \| what to do \|\n.*\n((?:\|.*\n)+)", PAGE, re.MULTILINE)
     return [[cell.strip() for cell in row.strip("|").split("|")] for table in tables for row in table.splitlines()]
 
 
@@ -36,10 +36,11 @@ def test_each_alert_leads_to_one_section():
     assert sorted(re.findall(r"Yakt\w+", "".join(rows))) == sorted(ALERTS)
 
 
-def test_each_code_has_one_entry_that_says_what_it_means_and_what_to_do():
+def test_each_code_has_one_entry_that_says_what_to_do():
+    """The reason that comes with a code says what it means."""
     found = entries("code")
-    assert sorted(name for name, _, _ in found) == sorted(f"`{name}`" for name in ReasonCode)
-    assert [name for name, meaning, advice in found if not meaning.endswith((".", ".**")) or "`" not in advice] == []
+    assert sorted(name for name, _ in found) == sorted(f"`{name}`" for name in ReasonCode)
+    assert [name for name, advice in found if not advice.endswith((".", ".**")) or "`" not in advice] == []
 
 
 def test_each_code_is_given_somewhere():
