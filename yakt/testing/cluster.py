@@ -356,7 +356,8 @@ class KafkaCluster:
         of 0 cancels earlier calls for the API, or with `topic` only those for that topic.
 
         With `topic`, only requests about that topic count, and their other topics get no error. `delay` holds back the
-        response for that many seconds; without an `error`, the request itself takes effect at once.
+        response for that many seconds; without an `error`, the request itself takes effect at once. Each topic of a
+        request gets only the oldest call that fits it, so a `delay` with a large `count` hides later calls.
         """
         self._ask("fail()", "fail", _flat(ids) if ids else self.broker_ids, api, error, count, topic, delay)
 

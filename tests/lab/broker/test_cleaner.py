@@ -25,6 +25,7 @@ def test_a_cluster_that_is_not_strict_names_each_difference_once_and_cleans_on_r
         assert (wire.values("old"), wire.values("state")) == ([b"1"], [b"1", b"1"])
         cluster.clean_logs()
         assert (wire.list_offset("old", -2).offset, wire.values("state")) == (1, [b"1"])
+        assert cluster.logs().count("retention.ms has deleted records of old") == 1
 
 
 def test_a_compacted_topic_keeps_its_keys_while_ten_times_the_memory_is_written_to_it_and_to_another():

@@ -265,3 +265,18 @@ async def test_a_full_memory_compacts_nothing_in_a_cluster_that_is_not_strict(co
     scene.write("a=1", "a=2")
     await compact(scene)
     assert scene.visible() == [0, 1]
+
+
+async def test_the_marker_of_a_dead_producer_stays_as_an_empty_batch_until_its_successor_writes(compact):
+    scene = CleanedScene(is_compacted=True, delete_retention_ms=0)
+    scene.write("a=1", producer=(1, 0, 0), attributes=TRANSACTIONAL)
+    scene.partition.append(marker_batch(1, 1, Marker(False, 0), NOW_MS), needs_isr=False)
+    log = scene.partition.log
+    for record_count in (1, 0, 0):
+        scene.write("b=1")
+        await compact(scene)
+        assert (log.batches[0].base_offset, log.batches[0].record_count) == (1, record_count)
+    assert not list(log.producers.aborted(0, log.end_offset))
+    scene.write("a=2", producer=(1, 2, 0))
+    await compact(scene)
+    assert [one.base_offset for one in log.batches] == [4, 5]

@@ -12,7 +12,6 @@ import confluent_kafka
 import pytest
 
 from tests.lab.broker.confluent import write
-from tests.lab.broker.parties import Producer
 from tests.lab.broker.records import encoded
 from tests.lab.broker.samples import sample
 from tests.lab.broker.wire import WAIT_S, Wire
@@ -125,21 +124,59 @@ def test_a_transaction_commits_after_a_retriable_error_for_its_first_batch(clust
     assert leader.stable_values(topic) == [b"a", b"b", b"c", b"d"]
 
 
-def test_no_batch_overtakes_one_that_was_refused_for_too_few_replicas(cluster, leader, topic):
-    leader.produce(topic, encoded(b"of another producer"))
-    cluster.lag(12)
-    assert [leader.produce(topic, numbered(one))[0] for one in (0, 1)] == [E.NOT_ENOUGH_REPLICAS] * 2
-    cluster.start(12)
-    assert [leader.produce(topic, numbered(one)) for one in (1, 0, 1)] == [OUT_OF_ORDER, (0, 1), (0, 2)]
+@pytest.mark.parametrize("error", [E.NOT_ENOUGH_REPLICAS, E.MESSAGE_TOO_LARGE])
+def test_no_batch_overtakes_one_that_is_sent_again_after_an_injected_error(cluster, leader, topic, error):
+    cluster.fail(api="Produce", error=error.name)
+    assert leader.produce(topic, encoded(b"0", b"1", producer=(10**9, 0, 0))) == (error, -1)
+    assert [leader.produce(topic, numbered(one)) for one in (2, 0, 1, 2)] == [OUT_OF_ORDER, (0, 0), (0, 1), (0, 2)]
 
 
-def test_a_new_producer_starts_at_zero_in_an_empty_partition_and_in_a_transaction(cluster, leader, topic):
-    assert [leader.produce(topic, numbered(one)) for one in (1, 1, 0)] == [OUT_OF_ORDER, OUT_OF_ORDER, (0, 0)]
-    with Wire(cluster.address(leader.coordinator(topic, key_type=1))) as coordinator:
-        producer = Producer(coordinator, leader, topic)
-        assert (producer.init(), producer.add()) == (0, 0)
-        producer.sequence = 1
-        assert producer.send(b"second") == E.OUT_OF_ORDER_SEQUENCE_NUMBER
+def test_a_real_refusal_ends_the_wait_for_a_batch_that_got_an_injected_error(cluster, leader, topic):
+    cluster.fail(api="Produce", error="NOT_ENOUGH_REPLICAS")
+    large = encoded(bytes(2**20), b"1", producer=(10**9, 0, 0))
+    codes = [leader.produce(topic, one)[0] for one in (large, large, numbered(2))]
+    assert codes == [E.NOT_ENOUGH_REPLICAS, E.MESSAGE_TOO_LARGE, 0]
+
+
+@pytest.mark.parametrize(
+    ("orders", "responses"),
+    [
+        ("a:POLICY_VIOLATION a:CORRUPT_MESSAGE b:INVALID_RECORD", [[44, 87], [2, 0]]),
+        ("a:POLICY_VIOLATION :INVALID_RECORD", [[44, 87]]),
+        (":INVALID_RECORD a:POLICY_VIOLATION", [[87, 87], [44, 0]]),
+        ("a:POLICY_VIOLATION b:POLICY_VIOLATION :INVALID_RECORD", [[44, 44], [87, 87]]),
+        ("a: :INVALID_RECORD", [[0, 87]]),
+        ("a:disconnect b:INVALID_RECORD", [None, [0, 87]]),
+    ],
+)
+def test_each_topic_of_a_request_gets_its_oldest_order(cluster, leader, topic, orders, responses):
+    names = {"a": topic, "b": f"{topic}-b"}
+    cluster.create_topic(names["b"], assignment=[[11]])
+    for which, error in (order.split(":") for order in orders.split()):
+        cluster.fail(api="Produce", topic=names.get(which), error=error or None, delay=0.001)
+    data = (logs.ProducePartition(0, encoded(b"x")),)
+    topics = tuple(logs.ProduceTopic(name, partition_data=data) for name in names.values())
+    for expected in (*responses, [0, 0]):
+        with Wire(cluster.address(11)) as wire:
+            response = wire.ask(apis.PRODUCE, logs.ProduceRequest(None, -1, 100_000, topics), 12)
+        assert (response and [one.partition_responses[0].error_code for one in response.responses]) == expected
+    assert len(leader.values(names["b"])) == 1 + sum(codes[1] == 0 for codes in responses if codes)
+
+
+@pytest.mark.parametrize("fits", [True, False])
+def test_a_waiting_fetch_ends_without_records_and_leaves_a_new_order_to_the_next(cluster, leader, topic, fits):
+    with Wire(cluster.address(11)) as consumer:
+        consumer.metadata(topic)
+        consumer.send_fetch(topic, wait_ms=600_000)
+        for _ in range(3):  # The broker reads the fetch while it answers these.
+            leader.metadata(topic)
+        cluster.fail(api="Fetch", error="CORRUPT_MESSAGE", topic=topic if fits else "unread")
+        assert not fits or select.select([consumer.socket], [], [], WAIT_S)[0]
+        leader.produce(topic, encoded(b"a"))
+        [result] = consumer.receive().responses[0].partitions
+        assert (result.error_code, bool(result.records)) == (0, not fits)
+        assert consumer.fetch(topic).error_code == (E.CORRUPT_MESSAGE if fits else 0)
+        assert consumer.values(topic) == [b"a"]
 
 
 def test_a_producer_is_not_told_to_renumber_a_batch_that_is_stored(cluster, leader, topic):

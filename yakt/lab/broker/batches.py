@@ -233,7 +233,8 @@ def read_batch(data: bytes, size_max: int) -> ProducedBatch:
     if producer_id <= NO_PRODUCER and attributes & _TRANSACTIONAL:
         raise _invalid("The record batch belongs to a transaction, but has no producer id.")
     batch = ProducedBatch(data, count, attributes, first_time, max(first_time, max_time), producer_id, epoch, sequence)
-    if max_time < first_time:  # some clients leave it to the broker to find the largest timestamp
+    # Some clients leave it to the broker to find the largest timestamp. librdkafka says 0 if no record has one.
+    if max_time < first_time or max_time == 0:
         batch = attrs.evolve(batch, max_timestamp=max(timestamp for _, timestamp, _ in batch.records()))
     return batch
 

@@ -127,7 +127,9 @@ class Call:
     viewer: Viewer
     failure: ErrorCode | None = None
     topic_failures: Mapping[str, ErrorCode] = attrs.Factory(dict)
-    """Takes the place of `failure` if only one topic of the request is to fail. `key` and `partition` raise it."""
+    """Takes the place of `failure` if orders name topics of the request. `key` and `partition` raise these errors."""
+    new_orders: Callable[[], Collection[object]] = tuple
+    """Finds the orders to fail that fit a Fetch, but were given after its arrival."""
 
     @property
     def version(self) -> int:

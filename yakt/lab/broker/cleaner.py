@@ -112,6 +112,11 @@ class Cleaner:
     def _delete_expired(self, *, with_stopped: bool = False) -> None:
         for partition, log in self._logs(with_stopped=with_stopped):
             if end_offset := self._expired_end_offset(partition, log):
+                newest = log.segments[0].max_timestamp
+                is_old = 0 <= partition.policy.retention_ms < self._wall_ms() - newest
+                limit = "retention.ms" if is_old else "retention.bytes"
+                what = f"{limit} has deleted records of {partition.row.topic}, such as one with the timestamp {newest}"
+                self._report_once(f"{what}; further deletions are not logged", limit)
                 log.trim(end_offset)
                 partition.take_cleaning()
 

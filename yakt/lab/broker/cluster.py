@@ -202,6 +202,8 @@ class SimulatedBrokers:
                 raise OrderError(f"there is no broker {broker_id!r}: the ids are {ids[0]} to {ids[-1]}")
         if isinstance(order, FailOrder):
             self._failures.add(order)
+            for partition in self._shared.replicas.partitions.values():
+                partition.wake_watchers()  # a waiting fetch ends if the order fits it
             return
         brokers = [self.brokers[broker_id] for broker_id in order.ids]
         if order.action in ("pause", "resume", "lag"):

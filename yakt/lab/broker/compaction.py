@@ -10,6 +10,8 @@ those keys. Offsets never change, so gaps appear, both between batches and withi
   that time removes it. The same goes for a transaction's marker, once no batch of the transaction is left.
 - The last batch of each producer stays as an empty one, as in Kafka, where it records the sequence number. So does the
   last batch of the round, from which consumers learn the offset after the gap.
+- If a producer has written nothing in its epoch, its last marker stays as an empty batch, where Kafka records that
+  epoch. This happens when a coordinator has aborted the transaction of a producer that died.
 
 A `Round` takes what it needs from the log when it is created. So it can run in a thread while the log grows.
 """
@@ -83,8 +85,12 @@ class Round:
         self._batches = list(log.between(0, end_offset))
         self._clean_offset = log.clean_offset
         self._aborted_transactions = list(log.producers.aborted(0, end_offset))
-        self._last_of_producers = {one.batches[-1][2] for one in log.producers.known.values() if one.batches}
-        """The base offset of each producer's last batch."""
+        markers = {(one.producer_id, one.producer_epoch): one.base_offset for one in self._batches if one.marker}
+        self._last_of_producers = {
+            one.batches[-1][2] if one.batches else markers.get((producer_id, one.epoch))
+            for producer_id, one in log.producers.known.items()
+        }
+        """The base offset of each producer's last batch of records in its epoch, or else of its last marker."""
         self._now_ms = now_ms
         self._new_horizon_ms = min(now_ms + policy.delete_retention_ms, LONG_MAX)
         self._is_urgent = is_urgent
@@ -167,7 +173,10 @@ class Round:
 
     def _clean_marker(self, batch: ProducedBatch) -> ProducedBatch | None:
         """What becomes of the marker of a transaction of which nothing else is left."""
-        if (self._is_urgent or self._is_past_horizon(batch)) and batch is not self._batches[-1]:
+        is_needed = batch.base_offset in self._last_of_producers
+        if not batch.record_count or (is_needed and self._is_past_horizon(batch)):
+            return self._emptied(batch)
+        if (self._is_urgent or self._is_past_horizon(batch)) and not is_needed and batch is not self._batches[-1]:
             return None
         if batch.delete_horizon_ms is None:
             return batch.with_records(list(batch.read()), self._new_horizon_ms)

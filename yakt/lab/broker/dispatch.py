@@ -3,6 +3,7 @@
 import inspect
 import struct
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import attrs
@@ -123,35 +124,43 @@ async def answer(
     # Kafka ignores bytes after the body, and some releases of librdkafka send a few.
     body, end = header.api.request_codec(header.version).read(frame, header.body_at, len(frame))
     call = Call(shared, broker_id, client, header, shared.viewer(client))
-    order = failures.find(broker_id, header.api, lambda topic: _has_topic(body, topic, call))
-    if order is None:
-        return await _respond(body, frame[:end], call)
-    failure = failures.take(broker_id, header.api, order.topic)
-    if isinstance(failure, ErrorCode):
-        if order.topic is None:
-            call = attrs.evolve(call, failure=failure)
-        else:
-            call = attrs.evolve(call, topic_failures={order.topic: failure})
-    response = await _respond(body, frame[:end], call)
-    await trio.sleep(order.delay_s)
-    if failure == DISCONNECT:
+    return await _obey(failures, body, frame[:end], call)
+
+
+async def _obey(failures: Failures, body: Any, frame: bytes, call: Call) -> bytes | None:
+    """Respond as the orders to fail demand, if there are any."""
+    api = call.header.api
+    topics = _topics(body, call)
+    orders = failures.find(call.broker_id, api, topics)
+    disconnects = any(order.failure == DISCONNECT for order in orders.values())
+    errors = {topic: order.failure for topic, order in orders.items() if isinstance(order.failure, ErrorCode)}
+    for topic in orders:
+        if not (disconnects and topic in errors):  # the client will not see this error, so its order stays
+            failures.take(call.broker_id, api, topic)
+    if orders.keys() == {None}:
+        call = attrs.evolve(call, failure=errors.get(None))
+    elif errors:
+        by_topic = {topic: code for topic in topics if (code := errors.get(topic if topic in orders else None))}
+        call = attrs.evolve(call, topic_failures=by_topic)
+    if api is apis.FETCH:
+        call = attrs.evolve(call, new_orders=partial(failures.find, call.broker_id, api, topics, failures.last_number))
+    response = await (_forward(body, frame, call) if api.is_forwardable else _handle(body, call))
+    if orders:
+        await trio.sleep(max(order.delay_s for order in orders.values()))
+    if disconnects:
         raise DisconnectError("the order `fail` has asked for it")
     return response
 
 
-async def _respond(body: Any, frame: bytes, call: Call) -> bytes | None:
-    return await (_forward(body, frame, call) if call.header.api.is_forwardable else _handle(body, call))
-
-
-def _has_topic(body: Any, topic: str, call: Call) -> bool:
-    """Whether a request is about this topic. A Metadata request without a list is about all topics."""
+def _topics(body: Any, call: Call) -> set[str]:
+    """The topics for which a request can fail. A Metadata request without a list is about all topics."""
+    if call.header.api not in TOPIC_FIELDS:
+        return set()
     list_field, name_field = TOPIC_FIELDS[call.header.api]
     entries = getattr(body, list_field)
-    if entries is None:
-        return call.image.topics.get(topic) is not None
-    return any(
-        call.topic_name(getattr(one, name_field), getattr(one, "topic_id", ZERO_UUID)) == topic for one in entries
-    )
+    if entries is None or (call.header.api is apis.METADATA and call.version == 0 and not entries):
+        return {topic.name for topic in call.image.topics.rows()}
+    return {call.topic_name(getattr(one, name_field), getattr(one, "topic_id", ZERO_UUID)) for one in entries}
 
 
 async def _handle(body: Any, call: Call) -> bytes | None:

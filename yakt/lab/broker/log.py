@@ -163,7 +163,8 @@ class Log:
     def replace(self, replacements: Replacements, end_offset: int, policy: CleanupPolicy) -> None:
         """Take the result of a compaction up to `end_offset`. The log may have grown or been trimmed since it began."""
         self._set_batches([kept for batch in self.batches if (kept := replacements.get(batch, batch)) is not None])
-        self.producers.forget_markers({one.base_offset for one, kept in replacements.items() if kept is None})
+        emptied = {one.base_offset for one, kept in replacements.items() if kept is None or not kept.record_count}
+        self.producers.forget_markers(emptied)
         self.segments = list(self._measured(merged(self.segments, end_offset, policy.segment_bytes)))
         self.clean_offset = max(self.clean_offset, end_offset)
         self.generation = object()

@@ -1,7 +1,7 @@
 """The orders that simulated brokers obey, as values and as they are typed. Pure."""
 
 import difflib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from math import inf
 from typing import Final, Literal, TypeAlias
 
@@ -169,14 +169,17 @@ class _Pending:
     order: FailOrder
     left: int
     ends_at: float
+    number: int
 
 
 @attrs.define
 class Failures:
-    """The orders to fail that are not used up yet. The oldest that fits a request is used first."""
+    """The orders to fail that are not used up yet. Each topic of a request gets the oldest one that fits it."""
 
     _clock: Callable[[], float]
     _pending: list[_Pending] = attrs.Factory(list)
+    last_number: int = 0
+    """Orders are numbered from 1."""
 
     def add(self, order: FailOrder) -> None:
         """Raises OrderError if there are too many."""
@@ -189,16 +192,23 @@ class Failures:
         if order.count:
             if len(self._pending) >= FAILURES_MAX:
                 raise OrderError(f"{FAILURES_MAX} orders to fail are not used up yet; count=0 ends those of an API")
-            self._pending.append(_Pending(set(order.ids), order, order.count, now + (order.for_s or inf)))
+            self.last_number += 1
+            ends_at = now + (order.for_s or inf)
+            self._pending.append(_Pending(set(order.ids), order, order.count, ends_at, self.last_number))
 
-    def find(self, broker_id: int, api: Api, has_topic: Callable[[str], bool]) -> FailOrder | None:
-        """The order that applies to a request that has just arrived, if there is one."""
-        pending = self._first(broker_id, api, has_topic)
-        return None if pending is None else pending.order
+    def find(self, broker_id: int, api: Api, topics: Collection[str], after: int = 0) -> dict[str | None, FailOrder]:
+        """The orders for a request by their topics, oldest first, among those with a number above `after`."""
+        found: dict[str | None, FailOrder] = {}
+        for pending in self._fitting(broker_id, api, topics):
+            if pending.number > after:
+                found.setdefault(pending.order.topic, pending.order)
+                if None in found or len(found) == len(topics):
+                    break
+        return found
 
     def take(self, broker_id: int, api: Api, topic: str | None = None) -> Failure | None:
         """Count a request against the order for this topic or for all topics, and return how it is to fail."""
-        pending = self._first(broker_id, api, lambda name: name == topic)
+        pending = next(self._fitting(broker_id, api, [topic]), None)
         if pending is None:
             return None
         pending.left -= 1
@@ -206,10 +216,9 @@ class Failures:
             self._pending.remove(pending)
         return pending.order.failure
 
-    def _first(self, broker_id: int, api: Api, has_topic: Callable[[str], bool]) -> _Pending | None:
+    def _fitting(self, broker_id: int, api: Api, topics: Collection[str | None]) -> Iterator[_Pending]:
         for pending in self._pending:
             order = pending.order
             applies = order.api is api and broker_id in pending.ids and pending.ends_at > self._clock()
-            if applies and (order.topic is None or has_topic(order.topic)):
-                return pending
-        return None
+            if applies and (order.topic is None or order.topic in topics):
+                yield pending

@@ -156,6 +156,10 @@ class Partition:
                 log.high_watermark = max(log.high_watermark, copied_by_all)
             for follower in followers:
                 self.logs[follower].copy(log)
+        self.wake_watchers()
+
+    def wake_watchers(self) -> None:
+        """Let the requests that wait for this partition look again."""
         for watcher in self.watchers:
             watcher()
 

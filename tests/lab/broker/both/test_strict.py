@@ -1,13 +1,16 @@
 """Topic creation, retention, compaction and first batches. Timestamps in the past roll segments without any waiting."""
 
+import asyncio
 import random
 import time
 import uuid
 import warnings
 
+import aiokafka
 import confluent_kafka
 import pytest
 
+from tests.lab.broker import confluent
 from tests.lab.broker.confluent import read
 from tests.lab.broker.parties import Producer, patiently
 from tests.lab.broker.records import NOW_MS, TRANSACTIONAL, keyed
@@ -75,18 +78,55 @@ def test_a_share_consumer_is_refused_while_share_groups_are_off(leader):
     assert leader.ask(apis.SHARE_GROUP_HEARTBEAT, request).error_code == E.UNSUPPORTED_VERSION
 
 
-def test_no_batch_overtakes_the_refused_first_one_of_a_transaction(strict, leader):
-    topic = create(strict)
-    write(leader, topic, "of=another producer")
+@pytest.mark.parametrize("error", [E.TRANSACTION_ABORTABLE, E.INVALID_TIMESTAMP, E.MESSAGE_TOO_LARGE])
+def test_no_batch_overtakes_the_refused_first_one_of_a_transaction(strict, leader, error):
+    topic = create(strict, "config.max.message.bytes=2000")
     with strict.wire(leader.coordinator(topic, key_type=1)) as wire:
         producer = Producer(wire, leader, topic)
         assert patiently(producer.init) == 0
-        assert producer.send(b"before the partition is added") != 0
+        if error is not E.TRANSACTION_ABORTABLE:
+            assert patiently(producer.add) == 0
+        record = "a=" + "x" * (3000 if error is E.MESSAGE_TOO_LARGE else 1)
+        timestamp = NOW_MS * (1000 if error is E.INVALID_TIMESTAMP else 1)
+        who = producer.id, producer.epoch, 0
+        assert producer.send_batch(keyed(record, producer=who, attributes=TRANSACTIONAL, timestamp=timestamp)) == error
         assert patiently(producer.add) == 0
         producer.sequence = 1
         assert producer.send(b"second") == E.OUT_OF_ORDER_SEQUENCE_NUMBER
         producer.sequence = 0
         assert (producer.send(b"first"), producer.send(b"second"), producer.end(commits=True)) == (0, 0, 0)
+
+
+def test_a_new_producer_may_start_at_any_sequence_number(strict, leader):
+    topic = create(strict)
+    write(leader, topic, "a=1", producer=(10**9, 0, 7))
+    with strict.wire(leader.coordinator(topic, key_type=1)) as wire:
+        producer = Producer(wire, leader, topic)
+        assert patiently(producer.init) == 0
+        producer.sequence = 7
+        producer.write(b"a", commits=True)
+
+
+def test_outside_a_transaction_a_batch_overtakes_a_first_one_that_is_being_split(strict, leader):
+    topic = create(strict, "config.max.message.bytes=2000")
+    half = "a=" + "x" * 1500
+    sent = [keyed(*[half] * count, producer=(10**9, 0, first)) for first, count in ((0, 2), (2, 1), (0, 1))]
+    assert [leader.produce(topic, one)[0] for one in sent] == [E.MESSAGE_TOO_LARGE, 0, E.OUT_OF_ORDER_SEQUENCE_NUMBER]
+
+
+def test_aiokafka_continues_after_an_oversized_first_batch(strict, leader):
+    async def send():
+        async with aiokafka.AIOKafkaProducer(bootstrap_servers=strict.bootstrap, enable_idempotence=True) as producer:
+            batch = producer.create_batch()
+            for _ in range(2):
+                batch.append(key=None, value=bytes(1500), timestamp=None)
+            with pytest.raises(aiokafka.errors.MessageSizeTooLargeError):
+                await (await producer.send_batch(batch, topic, partition=0))
+            await producer.send_and_wait(topic, b"accepted")
+
+    topic = create(strict, "config.max.message.bytes=2000")
+    asyncio.run(send())
+    assert leader.values(topic) == [b"accepted"]
 
 
 def test_a_producer_continues_in_a_topic_that_was_created_again(strict, leader):
@@ -115,6 +155,15 @@ def test_retention_deletes_the_segments_whose_newest_record_is_too_old(strict, l
     for timestamp in (now_s, now_s * 1000, now_s):
         write(leader, topic, "a=1", timestamp=timestamp)
     wait_offsets(leader, topic, [2], [3])
+
+
+def test_retention_keeps_a_new_record_without_a_timestamp(strict, leader):
+    kept, expiring = (create(strict, f"config.retention.ms={DAY_MS}") for _ in range(2))
+    assert confluent.write({"bootstrap.servers": strict.bootstrap}, kept, value=b"a", timestamp=-1) is None
+    for _ in range(2):  # The second deletion shows that a whole run of retention is over.
+        write(leader, expiring, "a=old")
+        eventually(lambda: leader.log_size(expiring) == 0)
+    assert leader.values(kept) == [b"a"]
 
 
 def test_retention_leaves_at_least_retention_bytes(strict, leader):
@@ -194,6 +243,24 @@ def test_compaction_removes_aborted_records_and_stops_at_an_open_transaction(str
         assert producer.end(commits=True) == 0
     wait_offsets(leader, topic, [1], [3], [5], [6], [7], [8])
     assert [one.value() for one in read(strict.bootstrap, topic)] == [b"open", b"1"]
+
+
+def test_the_abort_marker_of_a_dead_producer_stays_as_an_empty_batch(strict, leader):
+    topic = create(strict, f"{COMPACT} config.delete.retention.ms=0 config.message.timestamp.after.max.ms={9 * DAY_MS}")
+    now_ms = int(time.time() * 1000)
+    with strict.wire(leader.coordinator(topic, key_type=1)) as wire:
+        dead = Producer(wire, leader, topic)
+        assert (patiently(dead.init), patiently(dead.add)) == (0, 0)
+        who = dead.id, dead.epoch, 0
+        assert dead.send_batch(keyed("a=1", producer=who, attributes=TRANSACTIONAL, timestamp=now_ms)) == 0
+        assert patiently(dead.successor().init) == 0
+    write(leader, topic, "b=1", timestamp=now_ms + DAY_MS)
+    wait_offsets(leader, topic, [1], [2])
+    write(leader, topic, "c=2", timestamp=now_ms + 2 * DAY_MS)
+    wait_offsets(leader, topic, [], [2], [3])
+    assert batches(leader, topic)[0].is_control_batch
+    assert not leader.fetch(topic, isolation=1).aborted_transactions
+    assert [one.value() for one in read(strict.bootstrap, topic)] == [b"1", b"2"]
 
 
 def test_a_replica_catches_up_with_cleaned_logs_and_leads_them(strict, leader):

@@ -65,3 +65,13 @@ def test_administration(stage: Stage, kafka_tools: Callable[[str], Tools], tmp_p
     shows("broker-api-versions", "Produce(0): 0 to 13")
     do("topics --delete --topic tools")
     eventually(lambda: "tools" not in do("topics --list").split())
+
+
+def test_the_java_producer_splits_an_oversized_first_batch(stage, kafka_tools, leader, topic) -> None:
+    """With more requests in flight, a later part could overtake one that has to be split again."""
+    values = [str(number) * 900 for number in range(8)]
+    settings = ("enable.idempotence=true", "linger.ms=5000", "max.in.flight.requests.per.connection=1")
+    words = [word for one in settings for word in ("--command-property", one)]
+    words += ["--bootstrap-server", stage.address(11), "--topic", topic]
+    kafka_tools(VERSION)("console-producer", *words, stdin="\n".join(values))
+    assert leader.values(topic) == [value.encode() for value in values]

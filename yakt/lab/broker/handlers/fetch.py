@@ -39,6 +39,8 @@ async def fetch(request: wire.FetchRequest, call: Call) -> wire.FetchResponse:
 
         def read_again() -> bool:
             nonlocal reading
+            if call.new_orders():  # The next fetch takes the order, because this one's consumer may be gone.
+                return True
             reading = _Reading(request, call)
             return reading.is_enough
 

@@ -95,14 +95,13 @@ def _outcome(
             return _append(request, topic, sent, call)
         refusal = RequestError(injected)
     except RequestError as exc:
-        if exc.code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
-            return exc  # this is not the batch that has to come next
         refusal = exc
     with suppress(RequestError):
-        call.topic(name)  # the name of an unknown topic could have any length, so it is not kept
-        batch = read_batch(records, len(records))
         is_injected = refusal.code is injected
-        call.shared.first_sequences.note_refused((name, sent.index), batch, refusal.code, is_injected=is_injected)
+        # Kafka notes a batch only if its sender is authorized, and has reached the leader.
+        key = call.key(name, sent.index) if is_injected else call.partition(name, sent.index).row.key
+        batch = read_batch(records, len(records))
+        call.shared.first_sequences.note_refused((key, call.broker_id), batch, refusal.code, is_injected=is_injected)
     return refusal
 
 
@@ -135,9 +134,8 @@ def _append(
         _verify(request.transactional_id, partition, batch, call)
     needs_isr = request.acks == ACKS_ALL
     if partition.has_enough_replicas or not needs_isr:  # as in Kafka, NOT_ENOUGH_REPLICAS comes first
-        call.shared.first_sequences.check((name, sent.index), batch, partition.log)
+        call.shared.first_sequences.check((partition.row.key, call.broker_id), batch, partition.log)
     batch = partition.append(batch, needs_isr=needs_isr, now_ms=now_ms)
-    call.shared.first_sequences.note_appended((name, sent.index), batch)
     append_time = batch.max_timestamp if rules.has_append_time else NO_TIMESTAMP
     return _Appended(partition, batch, partition.row.leader_epoch, append_time, partition.log.start_offset)
 
