@@ -1,10 +1,13 @@
 """The comparison of the logs that replicas have reported, and the advice that follows from it."""
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
 from tests.controller.disks import Brokers
 from tests.ops.brokers.descriptions import described
+from yakt.client.output import wrap_line
 from yakt.metadata.directories import LOST
 from yakt.metadata.entities import TopicPartition
 from yakt.metadata.queries import Explain
@@ -59,6 +62,24 @@ def test_an_emptied_log_with_a_later_epoch_is_not_passed_over_in_silence():
     text = explain({11: log({0: 600}), 12: log({1: 200}, start=200)})
     assert "Epoch and length disagree: broker 12 has the later epoch, but no records left" in text
     assert "disagree" not in explain({11: log({1: 600}), 12: log({1: 200}, start=200)})
+
+
+@pytest.mark.parametrize(
+    ("logs", "isr", "safest", "alternative"),
+    [
+        ({11: log({0: 9})}, (), "Bring it back, but not the last leader if", "even acknowledged ones."),
+        ({11: log({-1: 0})}, (), "Broker 12 may have records", "would lose all records"),
+        ({}, (), "Brokers 11 and 12 may have records", "none until a replica answers"),
+        ({11: log({0: 9}), 12: log({1: 5})}, (), "Broker 12 is the best", "can lack more"),
+        ({11: log({0: 9}, epoch_doubt="why"), 12: log({1: 5})}, (), "Correct the cause", "12 seems to be the best"),
+        ({11: log({0: 9}), 12: log({1: 5})}, (12,), "about to elect it", "lost for good"),
+    ],
+)
+def test_the_first_five_lines_have_the_safest_step_and_the_cost_of_the_alternative(logs, isr, safest, alternative):
+    rows = explain(logs, isr).splitlines()
+    screen = [line.strip() for row in rows for line in wrap_line(row, 80).splitlines()]
+    assert re.search(f"is offline. Safest: .*{safest}.* Alternative: .*{alternative}", " ".join(screen[:5]))
+    assert sum(row.startswith(("Broker 11", "What broker 11")) for row in rows) == 1
 
 
 def test_any_timestamp_can_be_shown():

@@ -1,12 +1,15 @@
 """EXPLAIN of an offline partition whose replicas were asked: what each has, which is the best, and how to elect it.
 
+People read this during an outage. So the safest step and the cost of the alternative come first, and fit into five
+lines of 80 characters with the heading. The commands follow, and then the evidence.
+
 The brokers do not say whether their controllers are YAKt's or Kafka's, so the advice covers both.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 
-from yakt.controller.replaced_disks import emptied_replicas
+from yakt.controller.replaced_disks import emptied_replicas, last_in_sync
 from yakt.image.image import MetadataImage
 from yakt.metadata.rows import PartitionRow
 from yakt.queries.explain.advice import Finding, election_tool
@@ -17,39 +20,96 @@ from yakt.queries.replica_logs import ReplicaLog, ReplicaLogs, best_replica, los
 _YEAR_10000_MS = 253_402_300_800_000
 
 
-def compare_replicas(state: MetadataImage, row: PartitionRow, answers: ReplicaLogs) -> Iterator[Finding]:
-    """A line for each replica, followed by the advice."""
-    logs = {}
-    for member in row.replicas:
-        reason = " and ".join(troubles(state, row, member))
-        if member in answers.known and not reason:
-            logs[member] = answers.known[member]
-            yield Finding(f"Broker {member} has {_contents(logs[member])}.")
-        else:
-            reason = reason or answers.failures.get(member, "it was not asked")
-            yield Finding(f"What broker {member} has is unknown: {reason}.")
+def compare_replicas(
+    state: MetadataImage, row: PartitionRow, answers: ReplicaLogs, warnings: Iterable[Finding] = ()
+) -> Iterator[Finding]:
+    """The advice, followed by a line for each replica. `warnings` come before any command."""
+    logs = {one: answers.known[one] for one in row.replicas if one in answers.known and is_available(state, row, one)}
     unknown = [one for one in row.replicas if one not in logs]
-    if unknown:
+    has_choice = not unknown or any(log.end_offset for log in logs.values())
+    best = best_replica(logs) if has_choice else None
+    # The best replica's own epoch may be higher than is known, but only that of another could change the choice.
+    doubted = [one for one, log in logs.items() if log.epoch_doubt and best not in (None, one)]
+    safest = _safer_than_electing(state, row, unknown, doubted)
+    verdict = _verdict(logs, best, unknown, doubted)
+    yield Finding(f"Safest: {safest or verdict}")
+    yield Finding(f"Alternative: {verdict if safest else 'Any other replica can lack more. Waiting brings none back.'}")
+    yield from warnings
+    if last := _absent_last_leader(row, unknown):
         yield Finding(
-            f"{brokers(unknown).capitalize()} may have records that no other replica has. If you can, bring "
-            f"{'it' if len(unknown) == 1 else 'them'} back with the same disks, and ask again before any election. "
-            "But do not start the last leader yet if its machine has crashed or lost power."
+            f"If {last} may have lost records or its disk, start it only when another replica leads. Otherwise the "
+            "others can delete what it lacks."
         )
+    if doubted:
+        yield Finding(
+            f"The epoch of {brokers(doubted)} is only a lower bound, because {logs[doubted[0]].epoch_doubt}. If "
+            "timestamps have gone backwards, the choice can be wrong."
+        )
+    if best is not None:
+        yield Finding(f"With YAKt's controllers: yakt partition leader {row.name} --to {best} --unclean")
+        yield from _with_kafka(state, row, best)
+    elif logs:
+        yield Finding(
+            f"If the data of {brokers(unknown)} is gone for good, accept that with `yakt partition leader {row.name} "
+            "--to ID --unclean`, or with an unclean election by Kafka's controllers."
+        )
+    for member in row.replicas:
+        if member in logs:
+            yield Finding(f"Broker {member} has {_contents(logs[member])}.{_standing(row, member)}")
+        else:
+            reason = " and ".join(troubles(state, row, member)) or answers.failures.get(member, "it was not asked")
+            yield Finding(f"What broker {member} has is unknown: {reason}.{_standing(row, member)}")
+    if best is not None:
+        yield from _costs(logs, best)
+
+
+def _safer_than_electing(
+    state: MetadataImage, row: PartitionRow, unknown: Sequence[int], doubted: Sequence[int]
+) -> str | None:
+    for member in (*row.isr, *row.elr):
+        if is_available(state, row, member) and member not in emptied_replicas(row):
+            return f"Ask again. Broker {member} is available, and the controller is about to elect it."
+    if not unknown:
+        return "Correct the cause of the doubt below, and ask again before any election." if doubted else None
+    step = "Bring it back" if len(unknown) == 1 else "Bring them back"
+    if last := _absent_last_leader(row, unknown):
+        step += f", but not {last} if its machine has crashed or lost power"
+    else:
+        step += " with the same disks, and ask again"
+    return f"{brokers(unknown).capitalize()} may have records that no other replica has. {step}."
+
+
+def _absent_last_leader(row: PartitionRow, unknown: Sequence[int]) -> str | None:
+    """The replica that the controller elects as its last resort, even if it has lost records, in words."""
+    last = next(iter(row.isr or row.last_known_elr), None)
+    if not unknown or len(row.replicas) == 1 or last not in (None, *unknown):
+        return None
+    return "the last leader" if last is None else f"broker {last}"
+
+
+def _verdict(logs: Mapping[int, ReplicaLog], best: int | None, unknown: Sequence[int], doubted: Sequence[int]) -> str:
+    """What an unclean election would cost now."""
     if not logs:
-        return
-    if unknown and not any(log.end_offset for log in logs.values()):
-        yield Finding(
-            "All replicas that have answered are empty, so none is suggested: its election would lose all records. If "
-            f"the data of {brokers(unknown)} is gone for good, accept that with yakt partition leader {row.name} "
-            "--to ID --unclean, or with an unclean election by Kafka's controllers."
-        )
-        return
-    best = best_replica(logs)
-    yield from _verdict(logs, best, "replica that has answered" if unknown else "replica")
-    yield from _costs(logs, best)
-    yield Finding(f"If broker {best} leads, all records that it lacks are lost for good, even acknowledged ones.")
-    yield Finding(f"With YAKt's controllers: yakt partition leader {row.name} --to {best} --unclean")
-    yield from _with_kafka(state, row, best)
+        return "There is none until a replica answers."
+    if best is None:
+        return "An election now would lose all records, because only empty replicas have answered."
+    among = "replica that has answered" if unknown else "replica"
+    return (
+        f"Broker {best} {'seems to be' if doubted else 'is'} the best {among}. If you elect it, all records that it "
+        "lacks are lost for good, even acknowledged ones."
+    )
+
+
+def _standing(row: PartitionRow, member: int) -> str:
+    """What the metadata adds about a replica, as a further sentence."""
+    facts = []
+    if member in last_in_sync(row):
+        facts.append("was in sync last")
+    if member in emptied_replicas(row):
+        facts.append("has a new directory id")
+    elif member in row.elr:
+        facts = ["may lead (ELR) unless it has crashed"]
+    return f" It {', and '.join(facts)}." if facts else ""
 
 
 def _contents(log: ReplicaLog) -> str:
@@ -68,21 +128,6 @@ def _timestamp(time_ms: int) -> str:
 
 def _offsets(offsets: range) -> str:
     return f"offset {offsets[0]}" if len(offsets) == 1 else f"offsets {offsets[0]} to {offsets[-1]}"
-
-
-def _verdict(logs: Mapping[int, ReplicaLog], best: int, among: str) -> Iterator[Finding]:
-    """Name the best replica. Its own epoch may be higher than is known, but only that of another could change this."""
-    doubted = [one for one, log in logs.items() if log.epoch_doubt and one != best]
-    if doubted:
-        yield Finding(
-            f"The epoch of {brokers(doubted)} is only a lower bound, because {logs[doubted[0]].epoch_doubt}. If "
-            "timestamps have gone backwards, the following choice can be wrong. Correct that cause, and ask again "
-            "before any election."
-        )
-    yield Finding(
-        f"Broker {best} {'seems to be' if doubted else 'is'} the best {among}, by the epoch of the last record and "
-        "then by the end of the log."
-    )
 
 
 def _costs(logs: Mapping[int, ReplicaLog], best: int) -> Iterator[Finding]:
@@ -136,9 +181,8 @@ def _with_kafka(state: MetadataImage, row: PartitionRow, best: int) -> Iterator[
         yield Finding(f"With Kafka's controllers: {election}")
         return
     yield Finding(
-        f"Kafka's controllers would elect broker {ahead[0]}, the first replica that is alive. To get broker {best} "
-        f"there, stop {brokers(ahead)} until the election is over. That affects other partitions, so check it first "
-        f"with yakt whatif down --brokers {','.join(map(str, ahead))} --bootstrap-server BROKER."
+        f"Kafka's controllers elect the first live replica, so stop {brokers(ahead)} meanwhile. Check that first: "
+        f"`yakt whatif down --brokers {','.join(map(str, ahead))} --bootstrap-server BROKER`"
     )
     yield Finding(
         f"With Kafka's controllers, only while {brokers(ahead)} {'is' if len(ahead) == 1 else 'are'} fenced: {election}"

@@ -46,24 +46,26 @@ def _serving(state: MetadataImage, row: PartitionRow, members: Sequence[int]) ->
 def explain_offline(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
     """The ways in which an offline partition can get a leader, the safest first."""
     marked = emptied_replicas(row)
+    # Once all replicas have new directory ids, the controller disregards them.
+    barred = marked if len(marked) < len(row.replicas) else []
+    alive = unclean_candidates(state, row)
+    if context.takes_writes:  # Elsewhere, the controller may be Kafka's, which takes the replicas in their order.
+        alive.sort(key=lambda one: one in row.adding)
+    automatic = []
+    if context.sees_configs(row.topic) and is_unclean_election_allowed(state, context.settings, row.topic):
+        automatic.append(_automatic_election(context, row, alive, "any other replica" if barred else "any replica"))
+    if context.replica_logs is not None:
+        yield from compare_replicas(state, row, context.replica_logs, automatic)
+        return
     if marked:
         yield _new_directory_ids(row, marked)
         yield from _asking_replicas(state, context, row)
-    # Once all replicas have new directory ids, the controller disregards them.
-    barred = marked if len(marked) < len(row.replicas) else []
     yield from _who_may_lead(row, barred)
     awaited = [one for one in row.isr or row.elr if one not in barred]
     awaited = awaited or [one for one in row.last_known_elr if one not in barred]
     yield from _after_power_loss(state, row, barred)
     yield from _waiting(state, context, row, awaited)
-    alive = unclean_candidates(state, row)
-    if context.takes_writes:  # Elsewhere, the controller may be Kafka's, which takes the replicas in their order.
-        alive.sort(key=lambda one: one in row.adding)
-    if context.sees_configs(row.topic) and is_unclean_election_allowed(state, context.settings, row.topic):
-        yield _automatic_election(context, row, alive, "any other replica" if barred else "any replica")
-    if context.replica_logs is not None:
-        yield from compare_replicas(state, row, context.replica_logs)
-        return
+    yield from automatic
     if alive:
         yield from _unclean_election(state, context, row, alive)
     yield from _absent(state, row, awaited, alive)
@@ -82,8 +84,8 @@ def _new_directory_ids(row: PartitionRow, marked: Sequence[int]) -> Finding:
 
 
 def _asking_replicas(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
-    """The command that compares the replicas, unless it is the one that is being answered."""
-    if context.replica_logs is not None or context.at is not None:
+    """The command that compares the replicas."""
+    if context.at is not None:
         return
     serving = _serving(state, row, row.replicas)
     broker = state.brokers.get(serving[0]) if serving and context.sees_brokers else None
@@ -149,8 +151,8 @@ def _waiting(
     """How to bring back the replicas that the controller waits for, and what can go wrong with that."""
     for member in awaited:
         yield from _recovery(state, context, row, member)
-    if awaited and len(row.isr) == 1 and len(row.replicas) > 1:
-        yield unflushed(row.isr[0])
+    if awaited and len(row.isr) == 1 and len(row.replicas) > 1 and was_registered_by_hand(state, row.isr[0]):
+        yield unflushed(row.isr[0])  # For other brokers, `_after_power_loss` has said this.
     unmarked_count = len(row.replicas) - len(emptied_replicas(row))
     if unmarked_count > len(awaited) > 0 and not all(was_registered_by_hand(state, one) for one in awaited):
         yield Finding(

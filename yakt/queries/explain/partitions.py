@@ -61,7 +61,10 @@ def _deleted(state: MetadataImage, context: ExplainContext, row: PartitionRow) -
 def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
     out = [member for member in row.replicas if member not in row.isr]
     count = len(row.replicas)
-    if row.leader == NO_LEADER:
+    is_compared = row.leader == NO_LEADER and context.replica_logs is not None
+    if is_compared:
+        yield Finding(f"{row.name} has no leader, so it is offline.")
+    elif row.leader == NO_LEADER:
         yield Finding(f"{row.name} has no leader, so it is offline: clients can neither write to it nor read from it.")
     elif out:
         are = f"{len(out)} of its {count} replicas {'is' if len(out) == 1 else 'are'}"
@@ -71,8 +74,8 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
     else:
         all_ = "its only replica is" if count == 1 else f"all its {count} replicas are"
         yield Finding(f"{row.name} is led by broker {row.leader}, and {all_} in sync.")
-    for member in row.replicas:
-        yield _replica(state, row, member)
+    if not is_compared:  # The comparison has its own line for each replica.
+        yield from (_replica(state, row, member) for member in row.replicas)
     if row.leader == NO_LEADER:
         yield from explain_offline(state, context, row)
     else:
