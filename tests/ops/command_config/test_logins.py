@@ -77,3 +77,14 @@ def test_what_cannot_work_is_refused_by_name(monkeypatch, key, value, words):
     monkeypatch.setitem(sys.modules, "gssapi", None)
     with pytest.raises(ValueError, match=words):
         login_of({"sasl.mechanism": "OAUTHBEARER", key: value})
+
+
+@pytest.mark.parametrize("is_in_file", [False, True])
+@pytest.mark.parametrize("password", ["a hunter2=b", '"a"hunter2=b"', '"a" hunter2="b"', "'a' hunter2==", "a\nhunter2=b"])
+def test_no_warning_has_part_of_a_badly_quoted_password(file, capsys, is_in_file, password):
+    entry = f"a.PlainLoginModule required username=alice password={password}\n;"
+    file.write_text(f"KafkaClient {{ {entry} }};")
+    login_of(PLAIN if is_in_file else {**PLAIN, "sasl.jaas.config": entry})
+    warning = capsys.readouterr().err
+    assert "check the quotes" in warning
+    assert "hunter2" not in warning

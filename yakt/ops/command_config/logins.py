@@ -33,6 +33,11 @@ _CLOUD_KEYS = (
     "sasl.client.callback.handler.class",
     "sasl.oauthbearer.metadata.authentication.type",
 )
+_NAMEABLE_OPTIONS = (
+    *("tokenauth", "clientId", "clientSecret", "unsecuredLoginStringClaim_sub", "oauth.audience", "oauth.scope"),
+    *("useKeyTab", "keyTab", "useTicketCache", "ticketCache", "renewTGT", "serviceName", "isInitiator"),
+)
+"""The only JAAS options that a warning names. Any other word could be the rest of a badly quoted password."""
 _CURLY_QUOTES = ("\u201c", "\u201e", *(quote.encode().decode("latin-1") for quote in "\u201c\u201e"))
 
 
@@ -47,9 +52,8 @@ def login_of(properties: Options) -> Login:
     source = _JAAS if path is None else f"the section KafkaClient of {path}"
     options = Options(jaas_options(properties.get(_JAAS, "")) if path is None else client_options(path, mechanism))
     login = _login(mechanism, properties, options, source)
-    # After a quote or a semicolon within a password, the rest can look like an option.
-    glued = [name for name in options if any(sign + name in properties.data.get(_JAAS, "") for sign in "\"';")]
-    options.warn_of_unread(source, dict.fromkeys(glued, "what may be part of a value (check its quotes)"))
+    unknown = "an unknown name, which is not shown because it may be part of a value (check the quotes)"
+    options.warn_of_unread(source, dict.fromkeys(options.keys() - _NAMEABLE_OPTIONS, unknown))
     return login
 
 

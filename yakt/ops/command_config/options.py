@@ -34,7 +34,7 @@ class Options(UserDict[str, str]):
     def warn_of_unread(self, source: str, spellings: Mapping[str, str] | None = None) -> None:
         """Name the options whose values nobody has asked for. `spellings` are their names in `source`, if different."""
         unread = (name for name, value in self._unread.items() if not _NEEDLESS.fullmatch(f"{name}={value}"))
-        if names := ", ".join((spellings or {}).get(name, name) for name in unread):
+        if names := ", ".join(dict.fromkeys((spellings or {}).get(name, name) for name in unread)):
             logger.warning(
                 f"these options in {source} are ignored, because YAKt does not support them, or this login does not "
                 f"use them: {printable(names[:2000])}. docs/beside-kafka.md has the options to use instead"
