@@ -80,12 +80,12 @@ ODD_FILE = shlex.quote("it's $a. `b` TOPIC LIST")
     [
         ("roll f --server n --command-config c", "see QUORUM SHOW", "`./y quorum show --server n`"),
         ("roll f --bootstrap-server b:1", "see EXPLAIN t:0", "`./y explain t:0 --bootstrap-server b:1`"),
-        ("roll f --server n", "none: yakt broker list shows them", "`./y broker list --server n` shows"),
+        ("roll f --server n", "none: `yakt broker list` shows them", "`./y broker list --server n` shows"),
         ("roll f --json", "see QUORUM SHOW", "see QUORUM SHOW"),
         ("roll f --raw", "see QUORUM SHOW", "see QUORUM SHOW"),
         (
             "reassign plan f --bootstrap-server b:1",
-            f"run yakt reassign cancel {ODD_FILE}, or not",
+            f"or cancel it: yakt reassign cancel {ODD_FILE}",
             f"`./y reassign cancel {ODD_FILE} --bootstrap-server b:1`,",
         ),
         (

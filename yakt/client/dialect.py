@@ -6,7 +6,8 @@ started, and because the replies that programs read must stay as they are.
 
 A hint, or the rest of a `Type:` line, is a whole command. Within a sentence, the declaration tells where a command
 ends: after its arguments, and the options that it takes. An ordinary word is never taken for the first argument, so
-that "TOPIC DELETE removes it" does not become a command that deletes the topic `removes`.
+that "TOPIC DELETE removes it" does not become a command that deletes the topic `removes`. So advice that
+starts with the name of a topic or a user must be a hint or a `Type:` line.
 """
 
 import json
@@ -32,7 +33,6 @@ from yakt.metadata.printable import printable
 _QUOTED = r'"(?:[^"\\]|\\.)*+"'
 _WORD_END = r"(?=[.,;:)]*(?: |$))"
 _NAMES = "|".join(spec.name for spec in COMMANDS if spec.kind != "connection")
-_PROGRAM_NAMES = f"{_NAMES.lower()}|snapshot save|reassign (?:plan|apply|cancel)"
 _PROGRAM_WORD = rf"(?:'[^']*'|(?![a-z]+{_WORD_END})[\w.:,/=-]+?){_WORD_END}"
 _SH_WORD = r"""(?:'[^']*'|"'"|[^ '"])+?"""
 _LAST_COMMAND = re.compile(
@@ -44,8 +44,7 @@ _LAST_COMMAND = re.compile(
 _MENTION = re.compile(
     rf"{_QUOTED}"  # a user's text, which is skipped
     r"|`yakt (?P<marked>[^`]+)`"
-    rf"|(?<![^ (])yakt (?P<unmarked>reassign cancel {_SH_WORD}(?=, )"
-    rf"|(?:{_PROGRAM_NAMES})(?: {_PROGRAM_WORD})+|[a-z]+ list{_WORD_END})"
+    rf"|(?<![^ (])yakt (?P<unmarked>(?:{_NAMES.lower()}|snapshot save)(?: {_PROGRAM_WORD})+)"
     rf"|(?<![^ (])(?P<name>{_NAMES}){_WORD_END}"
 )
 _NEXT_ITEM = re.compile(rf' ((?:{_QUOTED}|[^ "])+?){_WORD_END}')

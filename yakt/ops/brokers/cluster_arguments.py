@@ -107,6 +107,6 @@ def _links_from_node(arguments: argparse.Namespace, settings: ClientSettings, cl
         cluster_id = client.ask("STATUS").optional("cluster", str)
         rows = [row for row in all_rows(client, "BROKER LIST", fenced=False) if row.pairs["host"] is not None]
     if not rows:
-        raise Unreachable("no broker was reached, because none is alive: yakt broker list shows them")
+        raise Unreachable("no broker was reached, because none is alive: `yakt broker list` shows them")
     addresses = [Address(row.value("host", str), row.value("port", int)) for row in rows]
     return BrokerLinks(addresses, settings, cluster_id, client_id=client_id)

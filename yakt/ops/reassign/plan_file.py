@@ -61,10 +61,10 @@ def create(path: Path, plan: Plan, *, overwrite: bool) -> None:
             raise _exists(path)
         with _lock(path, target) as old:
             if _records_throttles(_read(path, old)):
+                quoted = printable(shlex.quote(str(path)))
                 raise PlanFileError(
-                    f"{path} records throttles that may still be set in the cluster: finish it with yakt reassign "
-                    f"apply, or run yakt reassign cancel {printable(shlex.quote(str(path)))}, or choose another "
-                    "file"
+                    f"{path} records throttles that may still be set in the cluster: finish it with `yakt reassign "
+                    f"apply`, or choose another file, or cancel it: yakt reassign cancel {quoted}"
                 )
             _replace(target, old, text).close()
             sync_path(target.parent)
