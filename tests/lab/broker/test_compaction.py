@@ -272,6 +272,7 @@ async def test_the_marker_of_a_dead_producer_stays_as_an_empty_batch_until_its_s
     scene.write("a=1", producer=(1, 0, 0), attributes=TRANSACTIONAL)
     scene.partition.append(marker_batch(1, 1, Marker(False, 0), NOW_MS), needs_isr=False)
     log = scene.partition.log
+    await scene.cleaner.clean_logs()
     for record_count in (1, 0, 0):
         scene.write("b=1")
         await compact(scene)

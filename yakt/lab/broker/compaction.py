@@ -110,7 +110,8 @@ class Round:
                 unmarked.discard(batch.producer_id)
             else:
                 kept = self._emptied(batch) if batch in aborted or batch in superseded else self._clean_batch(batch)
-                if kept is not None and batch.is_transactional:
+                # Kafka gives an abort marker its delete horizon one round after the aborted records are gone.
+                if (kept is not None and batch.is_transactional) or (batch in aborted and not self._is_urgent):
                     unmarked.add(batch.producer_id)
             if kept is not batch:
                 replacements[batch] = kept

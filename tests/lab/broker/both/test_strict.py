@@ -257,10 +257,12 @@ def test_the_abort_marker_of_a_dead_producer_stays_as_an_empty_batch(strict, lea
     write(leader, topic, "b=1", timestamp=now_ms + DAY_MS)
     wait_offsets(leader, topic, [1], [2])
     write(leader, topic, "c=2", timestamp=now_ms + 2 * DAY_MS)
-    wait_offsets(leader, topic, [], [2], [3])
+    eventually(lambda: batches(leader, topic)[0].attributes & 0x40)  # the delete horizon
+    write(leader, topic, "d=3", timestamp=now_ms + 3 * DAY_MS)
+    wait_offsets(leader, topic, [], [2], [3], [4])
     assert batches(leader, topic)[0].is_control_batch
     assert not leader.fetch(topic, isolation=1).aborted_transactions
-    assert [one.value() for one in read(strict.bootstrap, topic)] == [b"1", b"2"]
+    assert [one.value() for one in read(strict.bootstrap, topic)] == [b"1", b"2", b"3"]
 
 
 def test_a_replica_catches_up_with_cleaned_logs_and_leads_them(strict, leader):
