@@ -92,7 +92,7 @@ def _verdict(logs: Mapping[int, ReplicaLog], best: int | None, unknown: Sequence
     if not logs:
         return "There is none until a replica answers."
     if best is None:
-        return "An election now would lose all records, because only empty replicas have answered."
+        return "All replicas that have answered are empty, so an election now would lose all records."
     among = "replica that has answered" if unknown else "replica"
     return (
         f"Broker {best} {'seems to be' if doubted else 'is'} the best {among}. If you elect it, all records that it "

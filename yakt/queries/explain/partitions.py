@@ -89,7 +89,7 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
         elif ready:
             yield from _throttles(state, context, row, ready)
     yield from _reassignment(state, context, row)
-    if least := _unmet_minimum(state, context, row):
+    if not is_compared and (least := _unmet_minimum(state, context, row)):
         are = "1 replica is" if len(row.isr) == 1 else f"{len(row.isr)} replicas are"
         yield Finding(
             f"Producers with acks=all are refused (under min ISR): {MIN_INSYNC_REPLICAS} is {least}, but "
