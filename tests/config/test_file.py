@@ -419,3 +419,10 @@ def test_the_name_of_the_listener_is_in_capitals_as_kafka_compares_it() -> None:
     assert parse_config(SMALL + "[kafka]\n", "f").kafka.listener_name == ""
     with pytest.raises(ConfigError, match=r"one name of the brokers' controller\.listener\.names"):
         parse_config(SMALL + '[kafka]\nlistener_name = "A,B"\n', "f")
+
+
+@pytest.mark.parametrize("form", ["{} = 1", "[{}]", "[[{}]]", "node = {{ {} = 1 }}"])
+@pytest.mark.parametrize("parts", [33, 990])
+def test_a_key_with_too_many_parts_is_refused(form: str, parts: int) -> None:
+    with pytest.raises(ConfigError, match="beyond 32 levels"):
+        parse_config(form.format(".".join("a" * parts)), "file")

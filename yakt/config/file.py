@@ -49,6 +49,9 @@ from yakt.net.address import Address
 from yakt.net.credentials import CredentialsError, check_files
 
 MAX_FILE_BYTES = 1 << 20
+DEPTH_MAX = 32
+_LONG_KEY = re.compile(rf"""(?m)^[ \t\[]*+(?:(?:[\w-]++|"[^"\n]*"|'[^'\n]*')[ \t]*\.[ \t]*){{{DEPTH_MAX}}}""")
+"""Such a key is refused before parsing, which takes quadratic time in the number of its parts."""
 _LOOKALIKES = {
     **dict.fromkeys("“”„‟«»″", '"'),
     **dict.fromkeys("‘’‚‛`´′", "'"),
@@ -234,13 +237,20 @@ def _parse_toml(text: str, source: str) -> dict[str, Any]:
             [f"{source}: is a Kafka properties file, which YAKt does not read; `{command}` translates them"]
         )
     try:
-        return tomli.loads(text)
+        if not _LONG_KEY.search(text) and _is_within_depth(document := tomli.loads(text), DEPTH_MAX):
+            return document
     except tomli.TOMLDecodeError as exc:
         raise ConfigError([f"{source}:{exc.lineno}: {_explain_syntax_error(exc)}"]) from None
     except ValueError:
         raise ConfigError([f"{source}: is not a configuration: it has a number with thousands of digits"]) from None
     except RecursionError:
-        raise ConfigError([f"{source}: is not a configuration: it is nested too deeply"]) from None
+        pass
+    raise ConfigError([f"{source}: is not a configuration: it is nested too deeply, beyond {DEPTH_MAX} levels"])
+
+
+def _is_within_depth(value: object, levels: int) -> bool:
+    inner = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    return levels >= 0 and all(_is_within_depth(one, levels - 1) for one in inner)
 
 
 def _explain_syntax_error(error: tomli.TOMLDecodeError) -> str:

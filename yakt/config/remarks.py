@@ -7,7 +7,7 @@ from pathlib import Path
 from yakt.config.settings import Config
 from yakt.metadata.demotion import Sign
 
-_VARIABLE = re.compile(r"\$\{[^}]*\}|\$\([^)]*\)|\$[A-Za-z_]\w*|\{\{[^}]*\}\}|%[A-Za-z](?![A-Za-z0-9])")
+_VARIABLE = re.compile(r"\$\{[^{}]*\}|\$\([^()]*\)|\$[A-Za-z_]\w*|\{\{[^{}]*\}\}|%[A-Za-z](?![A-Za-z0-9])")
 """As shells, Kubernetes, templates and systemd write them."""
 _REGEX = re.compile(r"(?:^|[-_.\]])\.[*?]|\.\*[A-Za-z0-9?]")
 """A dot that is probably meant as any character. "payments.*" is a usual pattern, and other syntax is refused."""
@@ -43,7 +43,7 @@ def notation_warnings(config: Config) -> Iterator[str]:
 
 def _of_principal(principal: str) -> str | None:
     kind, _, name = principal.partition(":")
-    if len(parts := re.split(r"\s*;\s*|[,\s]+(?=User:)", principal)) > 1 and "\\;" not in principal:
+    if len(parts := re.split(r"(?<!\s)\s*;\s*|(?<![,\s])[,\s]+(?=User:)", principal)) > 1 and "\\;" not in principal:
         return "is treated as one name: quote each name separately, " + ", ".join(f'"{one}"' for one in parts if one)
     if variable := _VARIABLE.search(principal):
         return f"is used as it is written: {variable[0]} is not replaced in a principal"
@@ -52,7 +52,7 @@ def _of_principal(principal: str) -> str | None:
     if name.startswith("/") and "=" in name:
         name = ",".join(reversed(name[1:].split("/")))  # as OpenSSL's -subj has it
     if "=" in name:
-        name = re.sub(r"(?<!\\)\s*([,=])\s*", r"\1", name)
+        name = re.sub(r"(?<![\\\s])\s*([,=])\s*", r"\1", name)
         name = re.sub(r"(?:^|(?<=,))(?:cn|ou?|l|st|c|dc|uid)(?==)", lambda found: found[0].upper(), name)
     meant = f"{'User' if kind.strip().lower() == 'user' else kind}:{name.strip()}"
     return None if meant == principal else f'must match exactly, so you may mean "{meant}"'

@@ -7,7 +7,7 @@ _BLANKS = "\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"
 _INVISIBLE = "\u200b\u2060\ufeff"
 _ANY = re.compile(f"[“”„‟{_BLANKS}{_INVISIBLE}]")
 _TYPOGRAPHIC = re.compile(
-    r'"(?:[^"\\]|\\.)*"'  # a value in straight quotes stays as it is
+    r'"(?:[^"\\]|\\.)*"?'  # a value in straight quotes stays as it is
     r"|(?<![^\s=])[“”„‟](?P<quoted>[^“”„‟]*)[“”‟](?!\S)"
     rf"|(?P<blank>[{_BLANKS}])|(?P<invisible>[{_INVISIBLE}])"
 )

@@ -12,6 +12,7 @@ from yakt.errors import YaktError
 from yakt.kafka.client import SaslUser
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
 from yakt.ops.command_config.client_settings import load_client_settings
+from yakt.storage.properties import parse
 
 
 @pytest.fixture(autouse=True)
@@ -266,3 +267,11 @@ def test_the_truststore_of_kafka_opts_is_the_default_only_in_a_file_for_java(cer
 def test_tls_1_3_can_be_required(enabled):
     context = load_client_settings(written(f"security.protocol=SSL\nssl.enabled.protocols={enabled}")).tls
     assert (context.minimum_version == ssl.TLSVersion.TLSv1_3) == (enabled == "TLSv1.3")
+
+
+@pytest.mark.parametrize(("piece", "meant"), [("ab\\\n", "ab"), ("\\\\\\\n", "\\"), ("${a:", "${a:")])
+def test_a_value_of_very_many_pieces_is_read(piece, meant):
+    """With quadratic parsing, the last of these would take hours."""
+    text = login("pw") + f"sasl.other={piece * 200_000}x\n"
+    assert load_client_settings(written(text)).user.password == "pw"
+    assert parse(text)["sasl.other"] == meant * 200_000 + "x"

@@ -80,7 +80,9 @@ def test_what_cannot_work_is_refused_by_name(monkeypatch, key, value, words):
 
 
 @pytest.mark.parametrize("is_in_file", [False, True])
-@pytest.mark.parametrize("password", ["a hunter2=b", '"a"hunter2=b"', '"a" hunter2="b"', "'a' hunter2==", "a\nhunter2=b"])
+@pytest.mark.parametrize(
+    "password", ["a hunter2=b", '"a"hunter2=b"', '"a" hunter2="b"', "'a' hunter2==", "a\nhunter2=b"]
+)
 def test_no_warning_has_part_of_a_badly_quoted_password(file, capsys, is_in_file, password):
     entry = f"a.PlainLoginModule required username=alice password={password}\n;"
     file.write_text(f"KafkaClient {{ {entry} }};")

@@ -8,7 +8,7 @@ from pathlib import Path
 from yakt.metadata.config_keys import JAVA_BLANKS
 from yakt.storage.properties import SIZE_MAX, parse, read_file
 
-_PLACEHOLDER = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")
+_PLACEHOLDER = re.compile(r"\$\{([^{}:]*):(?:([^{}:]*):)?([^{}]*)\}")
 """The name of a provider, a path if there is one, and a key (KIP-297)."""
 _PACKAGE = "org.apache.kafka.common.config.provider."
 _USUAL = {"env": "EnvVarConfigProvider", "file": "FileConfigProvider", "dir": "DirectoryConfigProvider"}

@@ -28,7 +28,7 @@ from yakt.ops.setup.property_advice import FOR_BROKERS, IN_A_COPY, NOTHING_TO_DO
 Setting: TypeAlias = bool | int | str | Sequence["Setting"] | Mapping[str, "Setting"]
 PEER_PORT, LINE_PORT = 7101, 7201
 ANONYMOUS = "User:ANONYMOUS"
-_PLACEHOLDER = re.compile(r"\$\{[^}]*:[^}]*\}|^\$\{[^}]*\}$")
+_PLACEHOLDER = re.compile(r"\$\{[^{}:]*:[^{}]*[{}]|^\$\{[^}]*\}$")
 """A reference to a config provider, which `--override` may declare, or a variable of a template."""
 _FROM_PROVIDER = f"its value comes from a config provider: write it {IN_A_COPY}"
 
