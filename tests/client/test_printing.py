@@ -86,7 +86,7 @@ ODD_FILE = shlex.quote("it's $a. `b` TOPIC LIST")
         (
             "reassign plan f --bootstrap-server b:1",
             f"or cancel it: yakt reassign cancel {ODD_FILE}",
-            f"`./y reassign cancel {ODD_FILE} --bootstrap-server b:1`,",
+            f": ./y reassign cancel {ODD_FILE} --bootstrap-server b:1\n",
         ),
         (
             "reassign cancel f --server n",

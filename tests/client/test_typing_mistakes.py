@@ -7,7 +7,6 @@ import pytest
 from yakt import cli
 from yakt.client.argument_parser import TARGETS
 from yakt.client.command_words import read_command
-from yakt.client.shell import command as shell
 from yakt.client.translation import translate_line
 
 
@@ -65,6 +64,9 @@ def test_apostrophes_and_double_quotes_stay(words):
         ("health --server a --server a", "health", ""),
         ("health --server a --server b", "health", "--server is given more than once"),
         ("quota delete --user a client-id=c", "quota delete client-id=c", "for all users"),
+        ("quota delete --user a --user a client-id=c", "quota delete client-id=c", "for all users"),
+        ("quota delete --user a --user b ip=", "quota delete ip=", "more than once"),
+        ("config delete broker/ '#a'", 'config delete broker/ "#a"', ""),
         ("quota delete --user a user=b client-id=", "quota delete user=b client-id=", ""),
     ],
 )
@@ -94,12 +96,56 @@ def parse_arguments(name, *words):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("command", "name"), [(command, name) for command in TARGETS for name in TARGETS[command]])
-def test_an_empty_target_is_refused(command, name, capsys, monkeypatch):
-    monkeypatch.setattr(shell, "run", lambda _arguments: 0)
-    words = [*command.split()[1:], *([name] if name.startswith("--") else []), ""]
+def test_an_empty_target_is_refused(command, name, capsys):
+    others = {
+        "yakt roll": "f",
+        "yakt reassign apply": "f --throttle 1MiB",
+        "yakt reassign cancel": "f",
+        "yakt snapshot restore": "f",
+        "yakt recover": "--only-voter --yes",
+        "yakt swarm": "3",
+    }
+    words = [*command.split()[1:], *others.get(command, "").split(), *([name] if name.startswith("--") else []), ""]
     with pytest.raises(SystemExit, match="2"):
-        shell.main(words) if command == "yakt-shell" else parse_arguments(*words)
+        parse_arguments(*words)
     assert f"error: {name} is empty" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "typed",
+    [
+        "snapshot save f --server ''",
+        "roll f --dry-run --server ''",
+        "reassign cancel f --server '' --server n",
+        "recover '' --only-voter",
+        "swarm status --server ''",
+        "swarm 3 --name ''",
+        "bench loop --data ''",
+    ],
+)
+def test_a_harmless_empty_value_gets_only_a_warning(typed, capsys):
+    parse_arguments(*shlex.split(typed))
+    assert "warning: " in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("typed", "sent"),
+    [
+        ("a.b # but keep log.retention.ms", "a.b"),
+        ("a.b by=me #c.d 'is' to validate", "a.b by=me"),
+        ("a.b #c.d e.f", "a.b"),
+        ("a.b # --dry-run", "a.b check=true"),
+        ("# a.b", ""),
+        ('a.b "#c"', 'a.b "#c"'),
+    ],
+)
+def test_no_word_of_a_comment_is_deleted_as_a_key(typed, sent):
+    warnings = []
+    line = f"config delete broker/ {typed}"
+    expected = f"config delete broker/ {sent}".strip()
+    assert translate_line(line, warn=warnings.append) == read_command(line.split()).line == expected
+    assert len(warnings) == (typed != sent)
 
 
 def test_a_subcommand_warns_of_other_empty_and_repeated_values(capsys):

@@ -5,47 +5,50 @@ cluster, or the current directory. Of a repeated option the last value counts, w
 """
 
 import argparse
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from yakt.client.connection_options import repetition_warning
 from yakt.client.output import complain
 
 TARGETS: Mapping[str, Sequence[str]] = {
-    "yakt-shell": ("--server",),
-    "yakt shell": ("--server",),
     "yakt roll": ("--server",),
     "yakt reassign apply": ("--server",),
     "yakt reassign cancel": ("--server",),
-    "yakt snapshot save": ("--server",),
     "yakt snapshot restore": ("--kafka",),
     "yakt recover": ("directory",),
-    "yakt swarm": ("--server", "--name"),
-    "yakt follow": ("--data",),
+    "yakt swarm": ("--server",),
     "yakt dev": ("--data",),
-    "yakt bench": ("--data",),
 }
-"""The arguments that choose what a command writes to or restarts, by command. They must not be empty."""
+"""The arguments that choose what a command overwrites or restarts, by command. They must not be empty."""
+_IS_HARMLESS: Mapping[str, Callable[[argparse.Namespace], bool]] = {
+    "yakt roll": lambda given: given.dry_run,
+    "yakt recover": lambda given: not given.yes,
+    "yakt swarm": lambda given: not (given.words and given.words[0].isdigit()),  # only a new swarm uses --server
+}
 
 
 class CheckingParser(argparse.ArgumentParser):
     """Exits with status 2 for an empty target, and warns of other empty values and of values that are overridden."""
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        """See argparse, which also calls this for `parse_args` and for each verb."""
-        self._given: dict[argparse.Action, list[str]] = {}
-        return super().parse_known_args(args, namespace)
+        """See argparse, which also calls this for `parse_args` and for each verb. Adds the names `empty_arguments`."""
+        self._given: dict[str, list[str]] = {}
+        parsed, rest = super().parse_known_args(args, namespace)
+        parsed.empty_arguments = [name for name, texts in self._given.items() if "" in texts]
+        for name in parsed.empty_arguments:
+            is_harmless = self.prog in _IS_HARMLESS and _IS_HARMLESS[self.prog](parsed)
+            if name in TARGETS.get(self.prog, ()) and not is_harmless:
+                self.error(f"{name} is empty, perhaps because a variable is not set: give it a value")
+            complain(f"{self.prog}: warning: {name} is empty")
+        return parsed, rest
 
     def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
         # No public hook sees the text of every argument: an action gets Path("."), and cannot tell that it was "".
         values = super()._get_values(action, arg_strings)
         name = action.option_strings[-1] if action.option_strings else action.dest
-        is_passed_on = action.nargs in (argparse.PARSER, argparse.REMAINDER)
-        if "" in arg_strings and not is_passed_on and action.help != argparse.SUPPRESS:
-            if name in TARGETS.get(self.prog, ()):
-                self.error(f"{name} is empty, perhaps because a variable is not set: give it a value")
-            complain(f"{self.prog}: warning: {name} is empty")
-        if isinstance(action, argparse._StoreAction) and self._given.get(action, arg_strings) != arg_strings:
+        if isinstance(action, argparse._StoreAction) and self._given.get(name, arg_strings) != arg_strings:
             complain(f"{self.prog}: warning: {repetition_warning(name)}")
-        self._given[action] = arg_strings
+        if action.nargs not in (argparse.PARSER, argparse.REMAINDER) and action.help != argparse.SUPPRESS:
+            self._given[name] = arg_strings
         return values

@@ -43,7 +43,7 @@ def read_command(words: Sequence[str], more: Mapping[str, str] | None = None) ->
         items = translate_words(items, warn=_warn)
     if not items:
         raise ValueError("a command is missing; yakt help lists them")
-    _check_user_of_quota(items, logins=sum(flag == "--user" for flag, _ in given))
+    _check_user_of_quota(items, logins=len({value for flag, value in given if flag == "--user"}))
     for flag in dict.fromkeys(flag for flag, value in given if value != options[flag]):
         _warn(repetition_warning(flag))
     items = [f"{PASSWORD}{json.dumps(_read_password())}" if item == PASSWORD else item for item in items]
@@ -60,7 +60,7 @@ def _check_user_of_quota(items: Sequence[str], logins: int) -> None:
     if not logins or " ".join(items[:2]).lower() not in ("quota set", "quota delete"):
         return
     keys = {item.partition("=")[0] for item in items}
-    if "user" in keys:
+    if "user" in keys or "ip" in keys:
         return
     advice = "--user is your own login; to select a user, write user=NAME"
     if logins > 1:
@@ -109,7 +109,11 @@ def needs_translation(items: Sequence[str]) -> bool:
     is_config = bool(items) and items[0].lower() == "config"
     for place, item in enumerate(items):
         key, equals, value = item.partition("=")
-        if item.startswith("-") or looks_like_flag(item) or (key in _MAY_BE_PLAIN_LIST and not value.startswith("[")):
+        if (
+            item.startswith(("-", "#"))
+            or looks_like_flag(item)
+            or (key in _MAY_BE_PLAIN_LIST and not value.startswith("["))
+        ):
             return True
         if is_config and place > 2 and (key.lower().replace(".", "-") in DRY_RUN_NAMES or not (equals or "." in key)):
             return True  # perhaps a mistyped dry run

@@ -11,7 +11,7 @@ ROWS_MAX = 10_000
 _ONE_PAGE = r"(@\S+\s+)?(diff|whatif|history\s+cluster/?)(\s|$)"
 """These commands are not continued. Each page of DIFF and WHATIF repeats the whole computation, the verdict of WHATIF
 may change between pages, and the history of the cluster is the whole log."""
-_QUOTED = r'"(?:[^"\\]|\\.)*"'
+_QUOTED = r'"(?:[^"\\]|\\.)*"?'
 
 
 def has_option(line: str, *keys: str) -> bool:

@@ -15,8 +15,9 @@ from yakt.line.grammar import ParsedLine, parse, unknown_command
 from yakt.line.mistaken_options import find_meant_option, refuse_option_as_config
 from yakt.line.registry import CommandSpec
 from yakt.line.requests import DRY_RUN_NAMES, looks_like_flag
-from yakt.line.words import KEYED
+from yakt.line.words import KEYED, LINE_SIZE_MAX
 from yakt.metadata.commands import DeleteConfigs, SetConfigs
+from yakt.metadata.properties import CHANGING
 from yakt.metadata.request import Request
 
 _WORD = re.compile(r'(?:"(?:[^"\\]|\\.)*"?|[^ \t"])+')
@@ -50,6 +51,8 @@ def translate_words(
         return words[:end] + words[end + 1 :]
     count = len(spec.words)
     items = translate_flags(spec, words[count:], in_shell=in_shell, warn=warn)
+    if spec.command is DeleteConfigs:
+        items = _without_comment(spec, items, warn)
     for warning in check_items(spec, items, at_prompt=at_prompt):
         warn(warning)
     if spec.command in (SetConfigs, DeleteConfigs):
@@ -59,9 +62,9 @@ def translate_words(
 
 def translate_line(line: str, *, at_prompt: bool = False, warn: Callable[[str], None] = lambda _text: None) -> str:
     """Translate a line of the shell. Raises ValueError if it must not be sent."""
-    words = _WORD.findall(line)
-    if line.lstrip().startswith("#"):
+    if len(line) > LINE_SIZE_MAX or line.lstrip().startswith("#"):  # no node carries out such a line
         return line
+    words = _WORD.findall(line)
     for warning in check_line_end(line, at_prompt=at_prompt):
         warn(warning)
     tag = [words.pop(0)] if words and words[0].startswith("@") else []
@@ -89,6 +92,16 @@ def find_spec(words: Sequence[str]) -> CommandSpec | None:
     return COMMANDS.find(tuple(word.upper() for word in words[:2]))
 
 
+def may_write(line: str) -> bool:
+    """Whether a line can change a cluster. One that is invalid here may be a write for a node of a later release."""
+    match parse(line.encode(errors="replace")):
+        case ParsedLine(request=Request() as request):
+            return type(request.command) in CHANGING and not request.options.check
+        case ParsedLine(request=RefusedError()):
+            return True
+    return False
+
+
 def refuse_mistaken_option(line: str) -> tuple[str, RefusedError] | None:
     """Refuse a mistyped option of CONFIG SET as a node does, because a node of an earlier release would store it.
 
@@ -99,6 +112,18 @@ def refuse_mistaken_option(line: str) -> tuple[str, RefusedError] | None:
             if (refusal := refuse_option_as_config(command)) is not None:
                 return tag, refusal
     return None
+
+
+def _without_comment(spec: CommandSpec, items: list[str], warn: Callable[[str], None]) -> list[str]:
+    """Drop the words from a `#` on, which CONFIG DELETE would take as keys. A single key may have any name.
+
+    Options stay, because `# --dry-run` has always made the line a dry run, and must not become a real deletion.
+    """
+    start = next((place for place, item in enumerate(items) if item.startswith("#")), None)
+    if start is None or sum(not KEYED.match(item) for item in items) <= len(spec.arguments):
+        return items
+    warn("the words from # on are ignored, except for options: give a comment a line of its own")
+    return items[:start] + [item for item in items[start:] if KEYED.match(item)]
 
 
 def _refuse_dry_run_among_configs(spec: CommandSpec, items: Sequence[str]) -> None:

@@ -45,3 +45,8 @@ def test_a_legacy_code_page_is_named_and_not_guessed() -> None:
     assert plain_line(good) == "PING"
     with pytest.raises(ScriptError, match="byte 0xf6 is not UTF-8: save the file in UTF-8"):
         plain_line(bad)
+
+
+def test_only_a_bounded_part_of_a_huge_line_is_kept() -> None:
+    huge, following = read(b"x" * 9_000_000 + b"\nPING", 65_536)
+    assert (65_536 < len(huge) < 200_000, following) == (True, "PING")

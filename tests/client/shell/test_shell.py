@@ -61,6 +61,20 @@ def test_exit_statuses_of_a_pipe(node: ListeningNode, text: str, status: int) ->
     assert pipe(text, "--server", node.address, "--json").returncode == status
 
 
+def test_a_shell_with_an_empty_server_only_reads(node: ListeningNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(ENVIRONMENT, "YAKT_SERVER", node.address)
+    writes = "TOPIC DELETE x\n@a topic delete x request=r\nQUORUM TRANSFER\nSNAPSHOT CREATE\nNEWER COMMAND\n"
+    done = pipe(f"PING\n{writes}CONFIG GET topic/x\ntopic delete x --dry-run", "--server", "")
+    assert (done.returncode, done.stdout.count("OK"), done.stderr.count("only reads are sent")) == (2, 3, 5)
+    assert "warning: --server is empty" in done.stderr
+
+
+def test_a_huge_line_is_refused_even_if_translation_would_shorten_it(node: ListeningNode) -> None:
+    lines = [f"topic delete x --by a {filler * 3_000_000}" for filler in ("   ", "\u200b")]
+    done = pipe("\n".join([*lines, "PING"]), "--server", node.address)
+    assert [line.split()[:2] for line in done.stdout.splitlines()] == [["ERR", "LINE_TOO_LONG"]] * 2 + [["OK"]]
+
+
 def test_a_script_without_a_server() -> None:
     done = pipe("PING\nPING\n", "--server", "127.0.0.1:1")
     assert (done.returncode, done.stdout) == (3, "")

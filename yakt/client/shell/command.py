@@ -63,11 +63,12 @@ def run(arguments: argparse.Namespace) -> int:
         return REFUSED
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # until there is a prompt, Ctrl-C ends the shell without a traceback
     form: ReplyFormat = "json" if arguments.json else "kv"
+    only_reads = "--server" in getattr(arguments, "empty_arguments", ())
     if is_piped:
-        return trio.run(_run_script, servers, form, login)
+        return trio.run(_run_script, servers, form, login, only_reads)
     options = {flag: value for flag in CONNECTION_OPTIONS if (value := getattr(arguments, flag.removeprefix("--")))}
     is_raw = arguments.json or arguments.raw or wants_raw_lines()
-    return trio.run(_run_prompt, servers, form if is_raw else None, login, options)
+    return trio.run(_run_prompt, servers, form if is_raw else None, login, options, only_reads)
 
 
 def _complain(message: object) -> None:
@@ -82,7 +83,7 @@ def _has_reply(line: str) -> bool:
 # --- a pipe or a file -------------------------------------------------------------------------------------------------
 
 
-async def _run_script(servers: Sequence[Address], form: ReplyFormat, login: Login | None) -> int:
+async def _run_script(servers: Sequence[Address], form: ReplyFormat, login: Login | None, only_reads: bool) -> int:
     """Send every line, even after a failure. Returns the exit status of the first line that failed."""
     status = DONE
     output = Output()
@@ -93,7 +94,7 @@ async def _run_script(servers: Sequence[Address], form: ReplyFormat, login: Logi
         if reply.kind == "ok" and "warning" in reply.pairs:
             _complain(f"line {number}: warning: {printable(str(reply.pairs['warning']))}")
 
-    replies = ShellReplies(form, show)
+    replies = ShellReplies(form, show, only_reads=only_reads)
     cluster = ShellConnection(servers, form, replies.take, login=login)
     async with trio.open_nursery() as nursery, aclosing(_read_script()) as script:
         async for number, text in script:
@@ -134,7 +135,11 @@ async def _read_script() -> AsyncGenerator[tuple[int, str], None]:
 
 
 async def _run_prompt(
-    servers: Sequence[Address], form: ReplyFormat | None, login: Login | None, options: Mapping[str, str]
+    servers: Sequence[Address],
+    form: ReplyFormat | None,
+    login: Login | None,
+    options: Mapping[str, str],
+    only_reads: bool,
 ) -> int:
     """Read lines at a prompt until the end of input, QUIT or EXIT. Without `form`, replies are rendered."""
     from prompt_toolkit.patch_stdout import patch_stdout  # PROMPT_PACKAGES are slow to import
@@ -160,7 +165,7 @@ async def _run_prompt(
         def tell_lost() -> None:
             console.print("[yellow]The connection was lost. The next line goes to a server that answers.[/yellow]")
 
-        replies = ShellReplies(form or "json", show, None if form else renderer)
+        replies = ShellReplies(form or "json", show, None if form else renderer, only_reads=only_reads)
         cluster = ShellConnection(servers, form or "json", replies.take, tell_lost, login)
         async with trio.open_nursery() as nursery:
             try:

@@ -10,10 +10,11 @@ from yakt.client.output import complain, printable_line
 from yakt.client.pages import Pages
 from yakt.client.replies import parse_line
 from yakt.client.shell.cluster import ShellConnection
-from yakt.client.translation import refuse_mistaken_option, translate_line
+from yakt.client.translation import may_write, refuse_mistaken_option, translate_line
 from yakt.errors import NotReachedError
-from yakt.line.grammar import is_safe_to_repeat
+from yakt.line.grammar import is_safe_to_repeat, line_too_long
 from yakt.line.replies import ReplyFormat, ReplyLine, format_end
+from yakt.line.words import LINE_SIZE_MAX
 
 if TYPE_CHECKING:
     from yakt.client.shell.render import Renderer
@@ -23,13 +24,19 @@ class ShellReplies:
     """Stands between the connection, which calls `take` for each line that it receives, and `show`, which prints.
 
     The end of a page is held back if the reply continues. All other lines are shown at once, so that replies and
-    events stay in their order.
+    events stay in their order. `only_reads` is for an empty `--server`, where the cluster may be the wrong one.
     """
 
     def __init__(
-        self, form: ReplyFormat, show: Callable[[str, ReplyLine], None], renderer: "Renderer | None" = None
+        self,
+        form: ReplyFormat,
+        show: Callable[[str, ReplyLine], None],
+        renderer: "Renderer | None" = None,
+        *,
+        only_reads: bool = False,
     ) -> None:
         self._form = form
+        self._only_reads = only_reads
         self._show = show
         self._renderer = renderer
         self._pages = Pages("")
@@ -68,7 +75,11 @@ class ShellReplies:
         except ValueError as exc:
             complain(f"yakt-shell: {exc}")
             return USAGE
-        if (refused := refuse_mistaken_option(line)) is not None:
+        if self._only_reads and may_write(line):
+            complain(f"yakt-shell: {place}only reads are sent, because --server is empty: give it a value")
+            return USAGE
+        refused = ("", line_too_long()) if len(line) > LINE_SIZE_MAX else refuse_mistaken_option(line)
+        if refused is not None:
             tag, refusal = refused
             return status_of_end(self._show_end(format_end(refusal, tag, self._form).rstrip("\n").encode()))
         if self._renderer is not None:

@@ -9,6 +9,7 @@ import io
 
 from yakt.errors import YaktError
 from yakt.line.typography import with_plain_characters
+from yakt.line.words import LINE_SIZE_MAX
 
 
 class ScriptError(YaktError):
@@ -34,6 +35,7 @@ class ScriptReader:
             self._decoder = _decoder_of(data)
         text = self._rest + self._newlines.decode(self._decoder.decode(data, is_last), is_last)
         *lines, self._rest = text.split("\n")
+        self._rest = self._rest[: LINE_SIZE_MAX + 1]  # enough of a long line to get it refused
         if is_last and self._rest:
             lines.append(self._rest)
             self._rest = ""
@@ -52,6 +54,8 @@ def _decoder_of(start: bytes) -> codecs.IncrementalDecoder:
 
 def plain_line(line: str) -> str:
     """The line with plain quotes and spaces. Raises ScriptError if it is not UTF-8."""
+    if len(line) > LINE_SIZE_MAX:  # The line may have been cut, so it must not become short enough to be sent.
+        return line
     for character in line:
         if "\udc80" <= character <= "\udcff":
             raise ScriptError(f"byte {ord(character) - 0xDC00:#04x} is not UTF-8: save the file in UTF-8")
