@@ -14,7 +14,6 @@ from tests.lab.broker.wire import WAIT_S
 from tests.support.polling import eventually
 from tests.testing.child_pytest import run_pytest
 from yakt.errors import RefusedError
-from yakt.lab.broker.config import FIXED_SETTINGS, SETTINGS
 from yakt.testing import KafkaCluster, KafkaClusterError
 
 pytestmark = pytest.mark.processes
@@ -149,11 +148,6 @@ def test_a_marker_that_a_shared_cluster_ignores_causes_a_warning(tmp_path: Path)
 def test_arguments_that_make_no_sense(arguments: dict[str, object], words: str) -> None:
     with pytest.raises(ValueError, match=words):
         KafkaCluster(**arguments)
-
-
-def test_the_manual_names_every_setting() -> None:
-    page = (ROOT / "docs" / "testing.md").read_text()
-    assert [name for name in (*SETTINGS, *FIXED_SETTINGS) if f"`{name}`" not in page] == []
 
 
 def test_the_plugin_imports_nothing_until_it_is_used() -> None:

@@ -131,7 +131,7 @@ def _describe_unknown(keys: list[str]) -> str:
         notes = [key] if key != name else []
         notes += [f"did you mean {one}?" for one in near]
         shown.append(f"{name} ({'; '.join(notes)})" if notes else name)
-    advice = "docs/testing.md lists theirs, such as auto.create.topics.enable, num.partitions, …"
+    advice = "docs/configuration.md lists theirs, such as auto.create.topics.enable, num.partitions, …"
     if any(setting_name(key) in LISTENER_SETTINGS for key in keys):
         advice = (
             "choose their listeners with security_protocol=, port= and advertise=, or in yakt dev with "
