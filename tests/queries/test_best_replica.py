@@ -110,3 +110,11 @@ def test_a_partition_that_an_earlier_release_left_without_an_isr_has_a_way_out()
     text = brokers.explain()
     assert text.index("--bootstrap-server") < text.index("Type: PARTITION LEADER t:0 to=11 unclean=true")
     assert brokers.do("PARTITION LEADER t:0 to=11 unclean=true")["leader"] == 11
+
+
+@pytest.mark.parametrize("has_elr", [False, True])
+def test_a_node_also_starts_with_the_safest_step(has_elr):
+    brokers = Brokers(has_elr)
+    brokers.create("11,12")
+    brokers.stop(11, 12)
+    assert re.match(r".*\nSafest: .*12 .* back, .* lost power.\n(Alternative|Broker 11)", brokers.explain())

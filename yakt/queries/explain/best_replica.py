@@ -71,12 +71,16 @@ def _safer_than_electing(
             return f"Ask again. Broker {member} is available, and the controller is about to elect it."
     if not unknown:
         return "Correct the cause of the doubt below, and ask again before any election." if doubted else None
-    step = "Bring it back" if len(unknown) == 1 else "Bring them back"
-    if last := _absent_last_leader(row, unknown):
-        step += f", but not {last} if its machine has crashed or lost power"
-    else:
-        step += " with the same disks, and ask again"
-    return f"{brokers(unknown).capitalize()} may have records that no other replica has. {step}."
+    return f"{brokers(unknown).capitalize()} may have records that no other replica has. {bring_back(row, unknown)}"
+
+
+def bring_back(row: PartitionRow, absent: Sequence[int]) -> str:
+    """The safest step, for replicas that the previous sentence has named."""
+    step = "Bring it back" if len(absent) == 1 else "Bring them back"
+    if (last := _absent_last_leader(row, absent)) is None:
+        return f"{step} with the same disks, and ask again."
+    exception = "unless" if last == brokers(absent) else f"but not {last} if"
+    return f"{step}, {exception} its machine has crashed or lost power."
 
 
 def _absent_last_leader(row: PartitionRow, unknown: Sequence[int]) -> str | None:

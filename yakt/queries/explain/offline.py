@@ -11,7 +11,7 @@ from yakt.metadata.printable import printable
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool
-from yakt.queries.explain.best_replica import compare_replicas
+from yakt.queries.explain.best_replica import bring_back, compare_replicas
 from yakt.queries.explain.context import ExplainContext
 from yakt.queries.explain.replicas import (
     DIRECTORY_OFFLINE,
@@ -43,8 +43,10 @@ def _serving(state: MetadataImage, row: PartitionRow, members: Sequence[int]) ->
     return [one for one in available if not was_registered_by_hand(state, one) or may_be_revived_by_hand(state, one)]
 
 
-def explain_offline(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
-    """The ways in which an offline partition can get a leader, the safest first."""
+def explain_offline(
+    state: MetadataImage, context: ExplainContext, row: PartitionRow, replicas: Sequence[Finding]
+) -> Iterator[Advice]:
+    """The ways in which an offline partition can get a leader, the safest first. `replicas` has a line for each."""
     marked = emptied_replicas(row)
     # Once all replicas have new directory ids, the controller disregards them.
     barred = marked if len(marked) < len(row.replicas) else []
@@ -55,14 +57,26 @@ def explain_offline(state: MetadataImage, context: ExplainContext, row: Partitio
     if context.sees_configs(row.topic) and is_unclean_election_allowed(state, context.settings, row.topic):
         automatic.append(_automatic_election(context, row, alive, "any other replica" if barred else "any replica"))
     if context.replica_logs is not None:
+        yield Finding(f"{row.name} has no leader, so it is offline.")
         yield from compare_replicas(state, row, context.replica_logs, automatic)
         return
+    yield Finding(f"{row.name} has no leader, so it is offline: clients can neither write to it nor read from it.")
     if marked:
         yield _new_directory_ids(row, marked)
         yield from _asking_replicas(state, context, row)
-    yield from _who_may_lead(row, barred)
     awaited = [one for one in row.isr or row.elr if one not in barred]
     awaited = awaited or [one for one in row.last_known_elr if one not in barred]
+    who_may_lead = list(_who_may_lead(row, barred))
+    needs_start = all(troubles(state, row, one) and not was_registered_by_hand(state, one) for one in awaited)
+    if awaited and needs_start and not marked:
+        if row.isr or row.elr:
+            del who_may_lead[0]  # The next sentence says the same.
+        was = "was" if len(awaited) == 1 else "were"
+        yield Finding(f"Safest: {brokers(awaited).capitalize()} {was} in sync last. {bring_back(row, awaited)}")
+        if len(row.replicas) > len(awaited):
+            yield Finding("Alternative: An unclean election can lose acknowledged records for good.")
+    yield from replicas
+    yield from who_may_lead
     yield from _after_power_loss(state, row, barred)
     yield from _waiting(state, context, row, awaited)
     yield from automatic

@@ -61,11 +61,9 @@ def _deleted(state: MetadataImage, context: ExplainContext, row: PartitionRow) -
 def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
     out = [member for member in row.replicas if member not in row.isr]
     count = len(row.replicas)
-    is_compared = row.leader == NO_LEADER and context.replica_logs is not None
-    if is_compared:
-        yield Finding(f"{row.name} has no leader, so it is offline.")
-    elif row.leader == NO_LEADER:
-        yield Finding(f"{row.name} has no leader, so it is offline: clients can neither write to it nor read from it.")
+    replicas = [_replica(state, row, member) for member in row.replicas]
+    if row.leader == NO_LEADER:
+        yield from explain_offline(state, context, row, replicas)
     elif out:
         are = f"{len(out)} of its {count} replicas {'is' if len(out) == 1 else 'are'}"
         # Replicas that a reassignment is still adding do not make a partition under-replicated (KIP-352).
@@ -74,11 +72,8 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
     else:
         all_ = "its only replica is" if count == 1 else f"all its {count} replicas are"
         yield Finding(f"{row.name} is led by broker {row.leader}, and {all_} in sync.")
-    if not is_compared:  # The comparison has its own line for each replica.
-        yield from (_replica(state, row, member) for member in row.replicas)
-    if row.leader == NO_LEADER:
-        yield from explain_offline(state, context, row)
-    else:
+    if row.leader != NO_LEADER:
+        yield from replicas
         suspects = list(degraded.of_partition(state, context, row))
         yield from suspects
         yield from _leadership(state, context, row)
@@ -89,7 +84,7 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
         elif ready:
             yield from _throttles(state, context, row, ready)
     yield from _reassignment(state, context, row)
-    if not is_compared and (least := _unmet_minimum(state, context, row)):
+    if row.leader != NO_LEADER and (least := _unmet_minimum(state, context, row)):
         are = "1 replica is" if len(row.isr) == 1 else f"{len(row.isr)} replicas are"
         yield Finding(
             f"Producers with acks=all are refused (under min ISR): {MIN_INSYNC_REPLICAS} is {least}, but "
