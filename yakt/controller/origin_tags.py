@@ -12,7 +12,7 @@ from yakt.wire.interpreter import encode_tags
 CACHED_MAX = 4096
 """Origins that are kept encoded: about one per connection."""
 CACHED_S = 30.0
-"""How long an origin stays cached while new ones arrive. Each HTTP request or Envelope has an origin of its own."""
+"""How long an origin stays cached while new ones arrive. Each HTTP request has an origin of its own."""
 TEXT_SIZE_MAX = 4096
 """The most bytes that each text of an origin may have: above the limits of the line protocol, far below Kafka's."""
 

@@ -13,6 +13,7 @@ from yakt.kafka.request_context import Caller, RequestContext
 from yakt.metadata import acls as a
 from yakt.metadata import commands, rows
 from yakt.metadata.answers import Result
+from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.commands import ConfigChange
 from yakt.metadata.config_keys import TOPIC_KEYS
 from yakt.metadata.entities import Entity
@@ -26,6 +27,8 @@ OPERATIONS = ("set", "delete", "append", "subtract")
 """The names of config operations, indexed by Kafka's `AlterConfigOp.OpType`."""
 CONFIG_SOURCES = {TOPIC_CONFIG: 1, BROKER_CONFIG: 2, CLIENT_METRICS_CONFIG: 7, GROUP_CONFIG: 8}
 """Maps a resource type to Kafka's `ConfigSource` for a value that is set on a single resource."""
+KAFKA_DEFAULTS = {name: (key.default, int(ConfigSource.DEFAULT)) for name, key in TOPIC_KEYS.items() if key.is_shown}
+_TOPIC_SYNONYMS = {synonym: name for name, synonym in BROKER_SYNONYMS.items() if name in KAFKA_DEFAULTS}
 
 
 def incremental_alter_configs(request: wire.IncrementalAlterConfigsRequest, context: RequestContext) -> Plan:
@@ -152,7 +155,7 @@ def _described(resource: wire.DescribeConfigsResource, context: RequestContext) 
     source = ConfigSource.CLUSTER if is_cluster_default else CONFIG_SOURCES[resource_type]
     found = {key: (value, source) for key, value in context.image.configs_set(resource_type, name).items()}
     if resource_type == TOPIC_CONFIG:
-        found = default_topic_configs(context) | found
+        found = KAFKA_DEFAULTS | changed_defaults(context) | found
     keys = resource.configuration_keys
     return wire.DescribeConfigsResult(
         ErrorCode.NONE,
@@ -167,13 +170,12 @@ def _described(resource: wire.DescribeConfigsResource, context: RequestContext) 
     )
 
 
-def default_topic_configs(context: RequestContext) -> dict[str, tuple[str, int]]:
-    """The value and `ConfigSource` that each topic config has in this cluster if the topic does not set it."""
-    return {
-        name: effective_topic_config(context.image, context.node_id, "", name)
-        for name, key in TOPIC_KEYS.items()
-        if key.is_shown
-    }
+def changed_defaults(context: RequestContext) -> dict[str, tuple[str, int]]:
+    """The value and `ConfigSource` of each topic config for which this cluster has set a default of its own."""
+    image = context.image
+    keys = image.configs_set(BROKER_CONFIG, "") | image.configs_set(BROKER_CONFIG, str(context.node_id))
+    names = [_TOPIC_SYNONYMS[key] for key in keys if key in _TOPIC_SYNONYMS]
+    return {name: effective_topic_config(image, context.node_id, "", name) for name in names}
 
 
 def _described_config(resource_type: int, key: str, value: str, source: int) -> wire.DescribedConfig:

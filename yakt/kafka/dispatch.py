@@ -314,8 +314,9 @@ class Dispatcher:
         )
 
     async def _open(self, request: wire.EnvelopeRequest) -> wire.EnvelopeResponse:
-        try:
-            forwarded = envelope.open_envelope(request)
+        authorizer = self._settings.authorizer
+        try:  # If logins are required, only brokers forward, and they know their clients.
+            forwarded = envelope.open_envelope(request, is_proven=authorizer is not None and authorizer.is_required)
         except RefusedError as exc:
             return envelope.refuse(exc)
         try:
@@ -328,12 +329,9 @@ class Dispatcher:
         """Answer a request that a broker has forwarded. Raises NotLeaderError if this node is not the active
         controller.
         """
-        api, caller, authorizer = forwarded.header.api, forwarded.caller, self._settings.authorizer
-        if authorizer is not None:
-            if not self._service.is_controller:  # its ACLs may be out of date
-                raise NotLeaderError(self._service.leader_id)
-            if authorizer.is_required:  # then only brokers forward, and they know their clients
-                caller = attrs.evolve(caller, is_proven=True)
+        api, caller = forwarded.header.api, forwarded.caller
+        if self._settings.authorizer is not None and not self._service.is_controller:  # its ACLs may be out of date
+            raise NotLeaderError(self._service.leader_id)
         context = self._context(forwarded.header, caller)
         denied = attempt(authorize, api, caller, context.viewer)
         if denied is not None:

@@ -2,9 +2,10 @@
 
 import ipaddress
 import struct
+from functools import lru_cache
 from typing import Any
 
-import attrs
+import msgspec
 
 from yakt.errors import CodecError, RefusedError
 from yakt.kafka.apis import ELEMENTS_MAX
@@ -16,12 +17,12 @@ from yakt.kafka.request_context import Caller
 from yakt.wire.codec import codec_of
 from yakt.wire.schema import schema_of
 
+CACHED_SIZE_MAX = 1024
 _VERSION = struct.Struct(">h")
 _PRINCIPAL = codec_of(schema_of(wire.Principal), 0, elements_max=ELEMENTS_MAX)
 
 
-@attrs.frozen
-class ForwardedRequest:
+class ForwardedRequest(msgspec.Struct, frozen=True):
     """The request inside an Envelope, and the client that it comes from."""
 
     header: Header
@@ -29,13 +30,8 @@ class ForwardedRequest:
     caller: Caller
 
 
-def open_envelope(envelope: wire.EnvelopeRequest) -> ForwardedRequest:
+def open_envelope(envelope: wire.EnvelopeRequest, *, is_proven: bool = False) -> ForwardedRequest:
     """Raises RefusedError with the error code of the EnvelopeResponse."""
-    principal = _principal(envelope.request_principal)
-    try:
-        host = _host(envelope.client_host_address)
-    except ValueError:
-        raise refusal(ErrorCode.INVALID_REQUEST, "The client's address has neither 4 nor 16 bytes.") from None
     try:
         header = decode_header(envelope.request_data)
     except CodecError as exc:
@@ -48,14 +44,22 @@ def open_envelope(envelope: wire.EnvelopeRequest) -> ForwardedRequest:
         body = decode_body(header, envelope.request_data)
     except CodecError as exc:
         raise refusal(ErrorCode.UNSUPPORTED_VERSION, f"The forwarded request cannot be read: {exc}") from None
-    return ForwardedRequest(header, body, Caller(header.client_id or "", host, principal, is_forwarded=True))
+    client_id = header.client_id or ""
+    principal = envelope.request_principal
+    find = _caller if len(client_id) + len(principal or b"") <= CACHED_SIZE_MAX else _caller.__wrapped__
+    return ForwardedRequest(header, body, find(client_id, envelope.client_host_address, principal, is_proven))
+
+
+@lru_cache(maxsize=1024)
+def _caller(client_id: str, address: bytes, principal: bytes | None, is_proven: bool) -> Caller:
+    """A client's requests share one Caller, so that its origin is encoded once. A Caller holds no permissions."""
+    return Caller(client_id, _host(address), _principal(principal), is_proven, is_forwarded=True)
 
 
 def _host(address: bytes) -> str:
-    """The address as Java writes it, and thus as it appears in ACLs: no zeros of an IPv6 address are left out.
-
-    Raises ValueError.
-    """
+    """The address as Java writes it, and thus as ACLs have it: with all zeros of IPv6. Raises RefusedError."""
+    if len(address) not in (4, 16):
+        raise refusal(ErrorCode.INVALID_REQUEST, "The client's address has neither 4 nor 16 bytes.")
     found = ipaddress.ip_address(address)
     if isinstance(found, ipaddress.IPv6Address) and found.ipv4_mapped is not None:
         found = found.ipv4_mapped

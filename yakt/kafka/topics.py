@@ -1,14 +1,14 @@
 """CreateTopics, DeleteTopics and CreatePartitions."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
-from functools import cache
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid, parse_uuid
 from yakt.image.effective_configs import ConfigSource
-from yakt.kafka.configs import default_topic_configs
+from yakt.kafka.configs import KAFKA_DEFAULTS, changed_defaults
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import topics as wire
 from yakt.kafka.plan import Plan, attempt, batch, error_of, message_of, number_of, refusal
@@ -49,17 +49,9 @@ def create_topics(request: wire.CreateTopicsRequest, context: RequestContext) ->
             raise
 
     def respond(results: Sequence[Result]) -> wire.CreateTopicsResponse:
-        defaults = default_topic_configs(context)
-
-        @cache  # topics with equal configs share one tuple, which is encoded once
-        def configs_of(given: tuple[wire.CreatableTopicConfig, ...]) -> tuple[wire.CreatableTopicConfigs, ...]:
-            return _configs(given, defaults)
-
-        return wire.CreateTopicsResponse(
-            topics=tuple(
-                _created(topic, result, context, configs_of) for topic, result in zip(topics, results, strict=True)
-            )
-        )
+        defaults = changed_defaults(context)
+        created = [_created(topic, result, context, defaults) for topic, result in zip(topics, results, strict=True)]
+        return wire.CreateTopicsResponse(topics=tuple(created))
 
     return Plan(
         [attempt(item, topic) for topic in topics],
@@ -122,10 +114,7 @@ def _create_command(topic: wire.CreatableTopic) -> commands.CreateTopic:
 
 
 def _created(
-    topic: wire.CreatableTopic,
-    result: Result,
-    context: RequestContext,
-    configs_of: Callable[[tuple[wire.CreatableTopicConfig, ...]], tuple[wire.CreatableTopicConfigs, ...]],
+    topic: wire.CreatableTopic, result: Result, context: RequestContext, defaults: Mapping[str, tuple[str, int]]
 ) -> wire.CreatableTopicResult:
     if isinstance(result, RefusedError):
         return wire.CreatableTopicResult(
@@ -136,24 +125,21 @@ def _created(
         return wire.CreatableTopicResult(
             topic.name, topic_id, topic_config_error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, configs=()
         )
+    given = {config.name: (config.value or "", ConfigSource.TOPIC) for config in topic.configs}
     return wire.CreatableTopicResult(
         topic.name,
         topic_id,
         num_partitions=number_of(result, "partitions"),
         replication_factor=number_of(result, "replication"),
-        configs=configs_of(topic.configs),
+        configs=_configs((*defaults.items(), *given.items())),
     )
 
 
-def _configs(
-    given: Sequence[wire.CreatableTopicConfig], defaults: Mapping[str, tuple[str, int]]
-) -> tuple[wire.CreatableTopicConfigs, ...]:
-    """All configs of a new topic: those given, and the defaults of this cluster."""
-    values = {config.name: (config.value or "", ConfigSource.TOPIC) for config in given}
-    return tuple(
-        wire.CreatableTopicConfigs(name, value, config_source=source)
-        for name, (value, source) in sorted({**defaults, **values}.items())
-    )
+@lru_cache(maxsize=16)  # topics with equal configs share one tuple, which is encoded once
+def _configs(values: tuple[tuple[str, tuple[str, int]], ...]) -> tuple[wire.CreatableTopicConfigs, ...]:
+    """All configs of a new topic: these values with their sources, and Kafka's defaults for the others."""
+    found = sorted((KAFKA_DEFAULTS | dict(values)).items())
+    return tuple([wire.CreatableTopicConfigs(name, value, config_source=source) for name, (value, source) in found])
 
 
 def delete_topics(request: wire.DeleteTopicsRequest, context: RequestContext) -> Plan:

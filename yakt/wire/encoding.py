@@ -172,7 +172,8 @@ class _EncoderSource(FunctionSource):
             many = f"{size} + pack('>%d{kind.of.code}' % {count}, *{found})"
             self.line(f"{data} = {few}[{count}]({count} + {plus}, *{found}) if {count} < {FEW} else {many}")
         else:
-            encode = self.name("encode", _encoder_of(kind.of, self.version, self.flexible))
+            element = _encoder_of(kind.of, self.version, self.flexible)
+            encode = self.name("encode", lru_cache(64)(element) if kind.repeats else element)
             made = f"{size} + join([{encode}(one) for one in {found}])"
             if kind.repeats:
                 last = self.name("last", [None, b""])

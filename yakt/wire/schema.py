@@ -57,7 +57,7 @@ class Bytes(msgspec.Struct, frozen=True):
 class Array(msgspec.Struct, frozen=True):
     """Elements of one type; or None, if nullable. Decoding returns a tuple, encoding accepts any sequence.
 
-    `repeats`: the same tuple often occurs several times in a message, so its encoded form is reused.
+    `repeats`: the same tuple, or most of its hashable elements, often occur again, so their encoded form is reused.
     """
 
     of: "Type"
