@@ -33,14 +33,14 @@ def compare(module: str, description: str, measure: Callable[[], dict[str, float
                 environment = {name: value for name, value in os.environ.items() if not name.startswith("YAKT_")}
                 environment["PYTHONPATH"] = f"{sources}:{SOURCES}"
                 printed = subprocess.check_output([sys.executable, "-P", "-m", module, "--measure"], env=environment)
-                figures.append(json.loads(printed))
+                figures.append(json.loads(printed.splitlines()[-1]))
     before, now = runs.values()
-    print(f"{'median (lowest-highest)':38}{arguments.before:>24}{'now':>24}{'ratio in a round':>20}")
+    print(f"{'median (lowest-highest)':40}{arguments.before:>24}{'now':>24}{'ratio in a round':>20}")
     for name in now[0]:
         theirs = [run[name] for run in before]
         ours = [run[name] for run in now]
         ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
-        print(f"{name:38}{_spread(theirs, '.0f'):>24}{_spread(ours, '.0f'):>24}{_spread(ratios, '.2f'):>20}")
+        print(f"{name:40}{_spread(theirs, '.0f'):>24}{_spread(ours, '.0f'):>24}{_spread(ratios, '.2f'):>20}")
 
 
 def _spread(values: Sequence[float], form: str) -> str:

@@ -10,6 +10,7 @@ The benchmark needs Linux and Go, and Java for Kafka. The load is the program in
 """
 
 import argparse
+import compileall
 import json
 import re
 import shutil
@@ -37,8 +38,9 @@ from tests.support.releases import SOURCES, check_out
 from yakt.errors import ConfigError
 from yakt.lab.bench.cluster import sync_ms
 
-CELLS = "30x1@10,200x1@10,1000x1@10,0x1,30x1,200x1,1000x1,0x64,30x64,200x64,1000x64,200x0"
-"""BROKERSxWRITERS. The first three are an ordinary day: one writer at ten writes a second. The others never pause."""
+CELLS = "30x1@10,200x1@10,1000x1@10,0x1,30x1,200x1,1000x1,0x64,30x64,200x64,1000x64,3x3f,30x30f,200x0"
+"""BROKERSxWRITERS. The first three are an ordinary day: one writer at ten writes a second. The others never pause.
+With `f`, the writers are brokers, which forward requests and change ISRs as real ones do."""
 IDLE_FACTOR = 2
 """A cell without writers is measured for so many times as long: its work comes twice a second."""
 WARMING_S = 10
@@ -53,13 +55,14 @@ class Cell(NamedTuple):
     writers: int
     rate: int = 0
     """The writes a second of each writer; 0 is as many as possible."""
+    forwarded: bool = False
 
     @property
     def writing(self) -> str:
-        return f"{self.writers}@{self.rate}" if self.rate else str(self.writers)
+        return f"{self.writers}@{self.rate}" if self.rate else f"{self.writers}{'f' * self.forwarded}"
 
 
-WARMING_CELLS = (Cell(30, 1), Cell(30, 64), Cell(200, 8))
+WARMING_CELLS = (Cell(30, 1), Cell(30, 64), Cell(200, 8), Cell(30, 30, forwarded=True))
 """Between them, these run the code for requests, for commits and for fetches as often as possible."""
 
 Rounds: TypeAlias = dict[Cell, dict[str, list[Figures]]]
@@ -67,10 +70,13 @@ Rounds: TypeAlias = dict[Cell, dict[str, list[Figures]]]
 
 
 def parse_cells(text: str) -> list[Cell]:
-    found = [re.fullmatch(r"(\d+)x(\d+)(?:@(\d+))?", cell) for cell in text.split(",")]
+    found = [re.fullmatch(r"(\d+)x(\d+)(?:@(\d+)|(f))?", cell) for cell in text.split(",")]
     if None in found:
-        raise argparse.ArgumentTypeError(f"{text!r} is not BROKERSxWRITERS[@RATE], by comma, such as 200x1@10,200x64")
-    return [Cell(*map(int, cell.groups("0"))) for cell in found]
+        raise argparse.ArgumentTypeError(f"{text!r} is not BROKERSxWRITERS[@RATE|f], by comma, such as 200x1@10,3x3f")
+    cells = [Cell(*map(int, cell.groups("0")[:3]), forwarded=bool(cell[4])) for cell in found]
+    if any(cell.forwarded and cell.brokers < max(cell.writers, 3) for cell in cells):
+        raise argparse.ArgumentTypeError(f"{text!r}: a cell with f needs 3 or more brokers, and one for each writer")
+    return cells
 
 
 def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
@@ -81,7 +87,7 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--before", metavar="COMMIT", help="measure this earlier release of YAKt too")
     add("--no-kafka", action="store_true", help="leave Kafka out")
     add("--tls", action="store_true", help="use TLS on all connections; with --crowds, also require logins")
-    add("--cells", type=parse_cells, default=CELLS, help=f"BROKERSxWRITERS[@RATE] (default: {CELLS})")
+    add("--cells", type=parse_cells, default=CELLS, help=f"BROKERSxWRITERS[@RATE|f] (default: {CELLS})")
     add("--seconds", type=float, default=2.0, help="of each measurement (default: 2)")
     add("--rounds", type=int, default=3, help="(default: 3)")
     add("--warm", type=float, default=900.0, help="seconds within which Kafka must be warm (default: 900)")
@@ -143,6 +149,8 @@ def quorums_of(arguments: argparse.Namespace, scratch: Path) -> dict[str, Start]
     }
     if arguments.before:
         sources = check_out(arguments.before, new_directory())
+        for tree in (sources, SOURCES):
+            compileall.compile_dir(tree / "yakt", quiet=1)
         quorums[arguments.before] = partial(start_yakt, sources, new_directory(), certificates)
     if not arguments.no_kafka and not arguments.crowds:
         heap = "3g" if arguments.scenarios else "1g"  # Kafka's scripts choose 1 GB, which is little for a large cluster

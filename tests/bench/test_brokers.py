@@ -24,7 +24,10 @@ def run(directory: Path, *words: str) -> dict:
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
 def test_a_cell_is_measured_with_tls(tmp_path: Path) -> None:
-    [figures] = run(tmp_path, "--tls", "--cells", "5x2@10", "--rounds", "1")["5x2@10"]["yakt"]
+    measured = run(tmp_path, "--tls", "--cells", "5x2@10,3x1f", "--rounds", "1")
+    [forwarded] = measured["3x1f"]["yakt"]
+    assert forwarded["writes_per_second"] > 0
+    [figures] = measured["5x2@10"]["yakt"]
     assert 0 < figures["writes_per_second"] < 25
     assert figures["late_ms"] > 0
     assert figures["late_p99_ms"] > 0

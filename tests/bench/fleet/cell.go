@@ -12,9 +12,11 @@ const startPatience = 30 * time.Second
 
 // cell measures writers, each of which waits for its answer, while brokers that have caught up fetch their records.
 // With a rate, each writer starts at most that many writes a second.
-func cell(q *quorum, brokerCount, writers, rate int, warm, duration time.Duration) {
+func cell(q *quorum, brokerCount, writers, rate int, forwarded bool, warm, duration time.Duration) {
 	at := q.describe()
-	createWritersTopics(q, at, writers)
+	if !forwarded {
+		createWritersTopics(q, at, writers)
+	}
 	brokers := newFleet(q, firstBroker, brokerCount, q.describe())
 	brokers.start(true, startPatience)
 	for _, b := range brokers {
@@ -29,6 +31,10 @@ func cell(q *quorum, brokerCount, writers, rate int, warm, duration time.Duratio
 		writing.Add(1)
 		go func() {
 			defer writing.Done()
+			if forwarded {
+				brokers[number].forward(brokers[(number+1)%brokerCount], &writes, &isOver)
+				return
+			}
 			write(q.connect(at.leader), fmt.Sprint("writer-", number), rate, &writes, &isOver)
 		}()
 	}
@@ -79,9 +85,15 @@ func createWritersTopics(q *quorum, at position, writers int) {
 	helper.leave()
 }
 
+// setRetention appends the body of an IncrementalAlterConfigs request.
+func (m message) setRetention(topic string, value int64) message {
+	const topicResource, set = 2, 0
+	return m.array(1).i8(topicResource).text(topic).
+		array(1).text("retention.ms").i8(set).text(strconv.FormatInt(value, 10)).noTags().noTags().flag(false).noTags()
+}
+
 func write(c *connection, topic string, rate int, writes *atomic.Int64, isOver *atomic.Bool) {
 	defer c.close()
-	const topicResource, set = 2, 0
 	var pace <-chan time.Time
 	if rate > 0 {
 		ticker := time.NewTicker(time.Second / time.Duration(rate))
@@ -92,8 +104,7 @@ func write(c *connection, topic string, rate int, writes *atomic.Int64, isOver *
 		if pace != nil {
 			<-pace
 		}
-		request := c.begin(alterConfigsAPI).array(1).i8(topicResource).text(topic).
-			array(1).text("retention.ms").i8(set).text(strconv.FormatInt(value, 10)).noTags().noTags().flag(false).noTags()
+		request := c.begin(alterConfigsAPI).setRetention(topic, value)
 		r, err := c.exchange(request, time.Minute)
 		if err != nil {
 			fail("IncrementalAlterConfigs: %v", err)

@@ -26,6 +26,7 @@ func main() {
 	brokers := flag.Int("brokers", 200, "how many brokers")
 	writers := flag.Int("writers", 1, "how many writers")
 	rate := flag.Int("rate", 0, "writes a second of each writer; 0 is as many as possible")
+	forwarded := flag.Bool("forwarded", false, "the writers are brokers, which forward requests and change ISRs")
 	warm := flag.Duration("warm", time.Second/2, "how long to run before measuring")
 	duration := flag.Duration("duration", 2*time.Second, "how long to measure")
 	partitions := flag.Int("partitions", 0, "run the scenarios with so many partitions, instead of writers")
@@ -66,7 +67,7 @@ func main() {
 	} else if *partitions > 0 {
 		scenarios(q, *brokers, *partitions, *fencedStart, *onlyStart)
 	} else {
-		cell(q, *brokers, *writers, *rate, *warm, *duration)
+		cell(q, *brokers, *writers, *rate, *forwarded, *warm, *duration)
 	}
 }
 

@@ -15,9 +15,11 @@ var (
 	fetchAPI          = api{1, 18}
 	apiVersionsAPI    = api{18, 3}
 	createTopicsAPI   = api{19, 7}
+	deleteTopicsAPI   = api{20, 6}
 	alterConfigsAPI   = api{44, 1}
 	describeQuorumAPI = api{55, 0}
 	alterPartitionAPI = api{56, 3}
+	envelopeAPI       = api{58, 0}
 	fetchSnapshotAPI  = api{59, 1}
 	registrationAPI   = api{62, 4}
 	heartbeatAPI      = api{63, 1}
