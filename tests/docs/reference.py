@@ -134,7 +134,8 @@ def configuration() -> str:
         "Configuration",
         "A node reads one file in TOML: `yakt serve FILE`. `yakt example-config DIRECTORY` writes files to start\n"
         "from, and `yakt check-config FILE…` checks them. "
-        f"The tables {' and '.join(f'[{name}]' for name in file._REQUIRED)} are required.",
+        f"The tables {' and '.join(f'[{name}]' for name in file._REQUIRED)} are required.\n"
+        "A TOML or properties file may have 1 MiB, and TOML may be nested 32 levels deep.",
         *parts,
         *_simulated_brokers(),
     )
