@@ -140,6 +140,7 @@ def rejoining(is_demoted=True, **options):
 SECOND_EVENTS = {
     "none": (30, lambda fleet: None),
     "a reassignment": (30, lambda fleet: fleet.do("PARTITION REASSIGN t:1 replicas=[1,0]")),
+    "min ISR is lowered": (30, lambda fleet: fleet.do("CONFIG SET topic/t min.insync.replicas=1")),
     "a failover": (50, lambda fleet: fleet.fail_over()),
     "a pause of the controller": (28, lambda fleet: setattr(fleet.cluster, "now", fleet.now + 40)),
     "the follower is dropped, and rejoins": (50, lambda fleet: (fleet.change_isr(1, 0), fleet.change_isr(1, 0, 1))),
@@ -166,6 +167,19 @@ def test_at_min_isr_only_a_demoted_leader_waits_for_a_catch_up(is_demoted):
     fleet = rejoining(is_demoted, least=1)
     fleet.run(8, replicates=False)
     assert fleet.leaders[1] == (0 if is_demoted else 1)
+
+
+@pytest.mark.parametrize("is_stalled", [False, True])
+def test_a_catch_up_outlasts_a_change_of_the_leader_unless_the_new_one_is_degraded(is_stalled):
+    fleet = rejoining(is_demoted=False)
+    fleet.do("BROKER DEMOTE 2")
+    fleet.change_isr(1, 0, 1, 2)
+    fleet.do("PARTITION LEADER t:1 to=2")
+    fleet.fail(2, "disk" if is_stalled else None)
+    fleet.run(CATCH_UP_S - 1, replicates=False)
+    assert fleet.leaders[1] == (1 if is_stalled else 2)
+    fleet.run(1 + REPEAT_S, replicates=False)
+    assert fleet.leaders[1] == 1
 
 
 @pytest.mark.parametrize("line", WAYS)
@@ -200,6 +214,30 @@ def test_the_job_reads_no_partition_once_nothing_is_left_to_move(fleet, monkeypa
     if not keeps_one:
         fleet.cluster.topic("new", (0, 1))
     fleet.run(3 * REPEAT_S)
+
+
+@pytest.mark.parametrize("fault", [None, "disk"])
+def test_the_job_rereads_only_what_could_not_move_until_the_broker_gets_another_partition(monkeypatch, fault):
+    def note_rows(state, context, job, rows):
+        read.extend(row.name for row in rows)
+        return job_changes(state, context, job, rows)
+
+    read = []
+    job_changes = demotion.job_changes
+    fleet = Fleet()
+    fleet.cluster.topic("lone", (0,))
+    fleet.do("BROKER DEMOTE 0")
+    fleet.fail(0, fault)
+    fleet.run(20)
+    monkeypatch.setattr(demotion, "job_changes", note_rows)
+    fleet.do("CONFIG SET topic/t retention.ms=1000000")
+    fleet.run(2 * REPEAT_S)
+    assert read == ["lone:0"]
+    fleet.do("TOPIC DELETE lone")  # So the broker's counts stay the same.
+    topic_id = fleet.cluster.topic("new", (1, 0))
+    fleet.do("PARTITION LEADER new:0 to=0")
+    fleet.run(REPEAT_S)
+    assert fleet.cluster.image.partitions.get((topic_id, 0)).leader == 1
 
 
 def test_a_recovered_broker_hands_nothing_to_a_degraded_one(fleet):

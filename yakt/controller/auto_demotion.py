@@ -36,7 +36,7 @@ from collections.abc import Callable
 from yakt.controller.catch_up import CatchUps
 from yakt.controller.crashes import CrashDetector
 from yakt.controller.delta import MetadataDelta
-from yakt.controller.partition_jobs import JobKind, PartitionJobs
+from yakt.controller.partition_jobs import LOOKUP_MAX, JobKind, PartitionJobs
 from yakt.controller.sessions import BrokerSessions
 from yakt.controller.signs import SignDetector, Status
 from yakt.ids import Instant
@@ -44,7 +44,7 @@ from yakt.image.demotion import degraded_brokers, demotion_of, is_demoted, signs
 from yakt.image.min_isr import Minimums
 from yakt.metadata.demotion import DEMOTED, Demotion, Sign
 from yakt.metadata.records import ConfigRecord, PartitionChangeRecord, Record
-from yakt.metadata.rows import BROKER_CONFIG, BrokerSigns, PartitionRow
+from yakt.metadata.rows import BROKER_CONFIG, BrokerSigns, PartitionKey, PartitionRow
 from yakt.metadata.settings import ControllerSettings
 from yakt.metadata.tags import StateTag, state_record
 
@@ -84,6 +84,8 @@ class AutoDemoter:
         self._repeats_at: float = now
         self.last_pass: dict[int, object] = {}
         """By demoted broker, the inputs of its job's last pass. A pass that postpones something removes the entry."""
+        self.held: dict[int, set[PartitionKey]] = {}
+        """By demoted broker, the partitions in which its job has found it leading, or in an ISR that it must leave."""
         broker_ids = (*state.broker_ids(), *state.closed.all_keys())
         self._last_sign_at = {one: float(now) for one in broker_ids if demotion_of(state, one) is Demotion.AUTOMATIC}
         """For each automatically demoted broker, when it last showed a sign."""
@@ -228,15 +230,20 @@ class AutoDemoter:
         self.note_demotion(broker_id, now)
 
     def _repeat_jobs(self, now: Instant) -> None:
-        """A pass reads all partitions of its broker, so it is left out if the counts or its inputs show no need."""
-        table = self._state.image.partition_table
+        """Start a pass if its inputs have changed. It reads only `held`, unless the counts show further partitions."""
+        image = self._state.image
+        table = image.partition_table
         busy = {job.broker_id for job in self._jobs}
-        demoted = (one for one in self.detector.evidence if is_demoted(self._state, one))
-        self.last_pass = {one: self.last_pass.get(one) for one in demoted}
-        for broker_id in sorted(self.last_pass.keys() - busy):
-            is_in_isrs = table.count_of(broker_id) > table.counts.out_of_sync[broker_id]
-            must_leave = is_in_isrs and self.must_leave_isrs(broker_id, now)
-            inputs = (self._state.hash, degraded_brokers(self._state), must_leave)
-            if (table.counts.led[broker_id] or must_leave) and inputs != self.last_pass[broker_id]:
+        self.held = {one: self.held.get(one, set()) for one in self.detector.evidence if is_demoted(self._state, one)}
+        self.last_pass = {one: self.last_pass.get(one) for one in self.held}
+        for broker_id in sorted(self.held.keys() - busy):
+            must_leave = self.must_leave_isrs(broker_id, now)
+            in_sync_count = table.count_of(broker_id) - table.counts.out_of_sync[broker_id]
+            count = in_sync_count if must_leave else table.counts.led[broker_id]
+            inputs = (image.hash, degraded_brokers(self._state), must_leave)
+            if count and inputs != self.last_pass[broker_id]:
                 self.last_pass[broker_id] = inputs
-                self._jobs.add(JobKind.KEEP_DEMOTED, broker_id)
+                held = self.held.pop(broker_id)
+                rows = filter(None, map(table.get, sorted(held) if len(held) <= LOOKUP_MAX else ()))
+                keys = [row.key for row in rows if broker_id in (row.isr if must_leave else (row.leader,))]
+                self._jobs.add(JobKind.KEEP_DEMOTED, broker_id, keys=keys if len(keys) == count else None)

@@ -3,17 +3,18 @@
 A follower joins the ISR when it has reached the high watermark. Under min ISR, the high watermark stands still, while
 the leader goes on accepting records with acks=1. So a follower can join with its first fetch, and if it led then, all
 those records would be deleted. The controller cannot see when the follower has caught up. But a leader drops one that
-does not within 1.5 times replica.lag.time.max.ms, which is 45 s by default.
+does not within 1.5 times replica.lag.time.max.ms, which is 45 s by default. A catch-up outlasts a change of the
+leader, which may have copied those records, and a change of min ISR.
 """
 
 from itertools import takewhile
 
 from yakt.controller.sessions import BrokerSessions
-from yakt.ids import Instant, Uuid
-from yakt.image.demotion import is_demoted, signs_of
+from yakt.ids import Instant
+from yakt.image.demotion import signs_of
 from yakt.image.min_isr import Minimums
 from yakt.image.state import State
-from yakt.metadata.rows import PartitionRow
+from yakt.metadata.rows import PartitionKey, PartitionRow
 
 CATCH_UP_S = 50.0
 
@@ -26,27 +27,24 @@ class CatchUps:
         self._default_min_isr = default_min_isr
         self._clock = sessions.clock
         self._unknown_until = now + CATCH_UP_S if state.topics.all_keys() else now
-        self._ends: dict[tuple[Uuid, int, int], float] = {}
-        """By topic, partition and leader, when the catch-up is over; the earliest first."""
+        self._ends: dict[PartitionKey, tuple[float, int]] = {}
+        """When each catch-up is over, and the leader under which it started; the earliest first."""
 
     def start(self, row: PartitionRow, now: Instant) -> None:
         """A member of this partition's ISR may be far behind now."""
-        key = (row.topic_id, row.partition, row.leader)
-        self._ends.pop(key, None)
-        self._ends[key] = self._clock(now) + CATCH_UP_S
+        self._ends.pop(row.key, None)
+        self._ends[row.key] = (self._clock(now) + CATCH_UP_S, row.leader)
 
     def expire(self, clock: float) -> None:
         """End the catch-ups whose time is over."""
-        for key in list(takewhile(lambda key: self._ends[key] <= clock, self._ends)):
+        for key in list(takewhile(lambda key: self._ends[key][0] <= clock, self._ends)):
             del self._ends[key]
 
     def is_running(self, row: PartitionRow, now: Instant) -> bool:
-        """Whether the partition should keep its leader for now. A mere possibility does not keep a degraded one."""
-        is_unknown = self._clock(now) < self._unknown_until and signs_of(self._state, row.leader) is None
-        return is_unknown or (row.topic_id, row.partition, row.leader) in self._ends
+        """Whether the partition should keep its leader for now. A degraded one stays only if it added the follower."""
+        ends_at, leader = self._ends.get(row.key, (self._unknown_until, None))
+        return self._clock(now) < ends_at and (leader == row.leader or signs_of(self._state, row.leader) is None)
 
     def delays_election(self, row: PartitionRow, now: Instant) -> bool:
         """Whether the periodic election of the preferred leader must skip the partition."""
-        min_isr = Minimums(self._state, self._default_min_isr).of(row)
-        is_at_risk = min_isr > 1 or is_demoted(self._state, row.leader)
-        return len(row.isr) < min_isr or (is_at_risk and self.is_running(row, now))
+        return len(row.isr) < Minimums(self._state, self._default_min_isr).of(row) or self.is_running(row, now)

@@ -125,11 +125,14 @@ def job_changes(
     builder = PartitionChangeBuilder(state)
     minimums = Minimums(state, context.settings.min_insync_replicas)
     for row in rows:
+        if broker_id not in (row.isr if leaves_isrs else (row.leader,)):
+            continue
+        demoter.held.setdefault(broker_id, set()).add(row.key)
         change = None
         may_move = row.leader == broker_id and (len(row.isr) > 1 or (may_use_elr and bool(row.elr)))
         if may_move and not is_first_pass and demoter.catch_ups.is_running(row, context.now):
             demoter.last_pass.pop(broker_id, None)
-        elif leaves_isrs and broker_id in row.isr and len(row.isr) > max(ISR_MIN, minimums.of(row)):
+        elif leaves_isrs and len(row.isr) > max(ISR_MIN, minimums.of(row)):
             # Without a new leader epoch, the leader would go on waiting for a follower that was caught up a moment
             # ago, and its high watermark would stand still (Kafka's Partition.shouldWaitForReplicaToJoinIsr).
             target = PartitionTarget(without(row.isr, broker_id), begins_epoch=True)
