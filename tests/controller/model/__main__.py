@@ -1,0 +1,105 @@
+"""Runs the model of replication. The exit status is 1 if a history fails.
+
+examples:
+  python -m tests.controller.model --histories 100000
+  python -m tests.controller.model --exhaustive 3
+  python -m tests.controller.model --replay 'replicas=2: demote 12, stop 11, slow 11, start 11'
+  python -m tests.controller.model --release 561dbd75    # 0.6.0 deposes a leader during a catch-up
+"""
+
+import argparse
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter
+from contextlib import nullcontext
+from pathlib import Path
+
+from tests.controller.model.bugs import BUGS, planted
+from tests.controller.model.history import parse_history
+from tests.controller.model.losses import Loss
+from tests.controller.model.search import judge, lost_on_kafka, random_history, short_histories, shorten
+
+ROOT = Path(__file__).parents[3]
+
+
+def main(arguments):
+    parser = argparse.ArgumentParser(
+        "python -m tests.controller.model", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    kind = parser.add_mutually_exclusive_group()
+    kind.add_argument("--histories", type=int, default=2000, metavar="N", help="run N random histories (default: 2000)")
+    kind.add_argument("--exhaustive", type=int, metavar="N", help="run all sequences of up to N large steps")
+    kind.add_argument("--replay", type=parse_history, metavar="HISTORY", help="trace it, also under Kafka's rules")
+    parser.add_argument("--seed", type=int, default=0, help="the seed of the first random history (default: 0)")
+    parser.add_argument("--bug", choices=BUGS, metavar="NAME", help="plant a deliberate bug: %(choices)s")
+    parser.add_argument("--release", metavar="COMMIT", help="test the controller of this commit, from 561dbd75 on")
+    options = parser.parse_args(arguments)
+    if options.release:
+        return run_on_release(options.release, arguments)
+    with planted(options.bug) if options.bug else nullcontext():
+        if options.replay:
+            return replay(options.replay)
+        if options.exhaustive:
+            return search(short_histories(options.exhaustive))
+        return search(map(random_history, range(options.seed, options.seed + options.histories)))
+
+
+def run_on_release(commit, arguments):
+    """Run this model in a directory that has the commit's package."""
+    archive = subprocess.run(["git", "-C", ROOT, "archive", commit, "yakt"], stdout=subprocess.PIPE)
+    if archive.returncode:
+        return 2
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+        Path(directory, "tests").symlink_to(ROOT / "tests")
+        command = [sys.executable, "-B", "-m", __package__, *arguments, "--release="]
+        return subprocess.run(command, cwd=directory).returncode
+
+
+def replay(history):
+    print(f"--replay '{history}'\nOn YAKt:")
+    result = judge(history, print)
+    for (loss, acks), count in result.losses.items():
+        print(f"Lost {count} with acks={acks}: {loss.description}.")
+    print(f"FAILED: {result.violation}." if result.violation else "No rule is broken.")
+    print("Under Kafka's rules:")
+    lost = lost_on_kafka(history, print)
+    print(f"Kafka's rules lose {lost['1']} with acks=1, and {lost['all']} with acks=all.\n", flush=True)
+    return 1 if result.violation else 0
+
+
+def search(histories):
+    """Judge all histories, and show the first one that breaks each rule."""
+    violations = Counter()
+    losses = Counter()
+    events = Counter()
+    count = 0
+    for count, history in enumerate(histories, 1):
+        result = judge(history)
+        losses.update(result.losses.keys())
+        events.update(result.events)
+        if violation := result.violation:
+            if violation not in violations:
+                print(f"History {count} fails. Shortened from {len(history.steps)} steps:")
+                replay(shorten(history, lambda other, wanted=violation: other.violation == wanted))
+            violations[violation] += 1
+        if count % 10_000 == 0:
+            print(f"{count} histories so far, {violations.total()} failed", flush=True)
+    print("Histories with a loss that the manual lists:\n  acks=1  acks=all  Kafka too")
+    for loss in Loss:
+        print(
+            f"{losses[loss, '1']:8}  {losses[loss, 'all']:8}  {'yes' if loss.is_shared else 'no':9}  {loss.description}"
+        )
+    print("Covered:")
+    for name, number in events.items():
+        print(f"{number:8}  {name}")
+    for violation, number in violations.items():
+        print(f"FAILED in {number}: {violation}")
+    print(f"{count} histories, {violations.total()} failed, {time.process_time():.0f} CPU seconds")
+    return 1 if violations else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

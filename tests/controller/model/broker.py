@@ -1,0 +1,127 @@
+"""A broker: its process, its two log directories, its fault, and its requests to the controller."""
+
+from typing import NamedTuple
+
+from tests.controller.model.controller import CLUSTER_ID, PORT
+from tests.controller.model.replica import Replica
+from yakt.controller.registrations import FEATURES
+from yakt.metadata import commands as c
+from yakt.metadata.records import BrokerEndpoint
+
+END_POINTS = (BrokerEndpoint("PLAINTEXT", "broker", PORT, 0),)
+
+
+class Fault(NamedTuple):
+    """What a broker still does. A fault lasts until the next fault or the repair, also across restarts."""
+
+    heartbeats: bool = True
+    learns: bool = True
+    """Whether it fetches metadata."""
+    sends: bool = True
+    """Whether its AlterPartition and AssignReplicasToDirs requests arrive without delay."""
+    appends: bool = True
+    serves: bool = True
+    """Whether followers can fetch from it."""
+    fetches: bool = True
+    keeps_up: bool = True
+    accepts_probes: bool = True
+
+
+HEALTHY = Fault()
+FAULTS = {
+    "pause": Fault(heartbeats=False, learns=False, sends=False, appends=False, serves=False, fetches=False),
+    "isolate": Fault(heartbeats=False, learns=False, sends=False, accepts_probes=False),  # from the controller
+    "cut": Fault(serves=False, fetches=False),  # from the other brokers
+    "hang": Fault(learns=False, sends=False, appends=False, serves=False, fetches=False),  # all disks
+    "stall": Fault(learns=False),
+    "block": Fault(appends=False, serves=False, accepts_probes=False),  # its port
+    "hide": Fault(accepts_probes=False),
+    "delay": Fault(sends=False),
+    "slow": Fault(keeps_up=False),
+}
+
+
+class Broker:
+    def __init__(self, broker_id, world):
+        self.id = broker_id
+        self.world = world
+        self.replicas = [Replica(self, ledger) for ledger in world.ledgers]
+        self.directory = world.new_uuid()
+        """The directory with all replicas. The other one lets the broker outlive a failure of this one."""
+        self.other_directory = world.new_uuid()
+        self.fault = HEALTHY
+        self.clean_epoch = -1
+        """The content of the file that proves a clean shutdown."""
+        self.copy_in_transit = None
+        """A request that has timed out, but can still arrive."""
+        self.exit()
+
+    def exit(self):
+        self.incarnation = None
+        self.epoch = None
+        self.metadata = None
+        self.outbox = []
+        self.failed_directories = ()
+        for replica in self.replicas:
+            replica.close()
+
+    def start(self):
+        self.incarnation = self.world.new_uuid()
+        self.heartbeat()
+
+    def heartbeat(self, shutdown=False):
+        """Register if necessary, which fails while the previous process has a session, and send a heartbeat."""
+        if self.incarnation is None or not self.fault.heartbeats:
+            return
+        if self.epoch is None and not self._register():
+            return
+        if self.fault.learns:
+            self.world.controller.note_fetch(self.id)
+            offset = None
+        else:
+            offset = self.metadata.offset if self.metadata else -1
+        self.world.do(c.HeartbeatBroker(self.id, self.epoch, offset, False, shutdown, self.failed_directories))
+
+    def _register(self):
+        directories = (self.directory, self.other_directory)
+        command = c.RegisterKafkaBroker(
+            self.id, CLUSTER_ID, self.incarnation, END_POINTS, FEATURES, None, directories,
+            previous_epoch=self.clean_epoch,
+        )  # fmt: skip
+        if answer := self.world.do(command):
+            self.epoch = answer["epoch"]
+            self.clean_epoch = -1
+        return answer is not None
+
+    def learn(self, metadata):
+        """Apply the partitions that have changed, and report each changed directory that is not the actual one."""
+        known = self.metadata.rows if self.metadata else ()
+        self.metadata = metadata
+        for row in () if self.failed_directories else metadata.rows:
+            before = known[row.partition] if known else None
+            if row is before:
+                continue
+            self.replicas[row.partition].apply(row, self.world.now)
+            directory = row.directory_on(self.id)
+            if directory != self.directory and (before is None or directory != before.directory_on(self.id)):
+                self.outbox.append(c.AssignDirectories(self.id, self.epoch, ((self.directory, *row.key),)))
+
+    def fetch(self, is_slow):
+        for number, replica in enumerate(self.replicas):
+            row = replica.row
+            if row is None or replica.is_leader or (source := self.world.brokers.get(row.leader)) is None:
+                continue
+            leader = source.replicas[number]
+            if leader.is_leader and source.fault.serves and leader.row.leader_epoch == row.leader_epoch:
+                replica.fetch(leader, self.world.now, is_slow)
+
+    def request_isr(self, change):
+        self.outbox.append(c.AlterPartitions(self.id, self.epoch, (change,)))
+
+    def send(self):
+        """Deliver the oldest request, and its response."""
+        request = self.outbox.pop(0)
+        answer = self.world.do(request)
+        if answer and isinstance(request, c.AlterPartitions):
+            [change] = request.changes
+            self.replicas[change.partition].note_response(change, answer["partitions"][0], self.world.now)

@@ -1,0 +1,52 @@
+"""Deliberate bugs in the controller. Each replaces a piece of one function's source."""
+
+import inspect
+import pkgutil
+import textwrap
+from contextlib import contextmanager
+
+_ELECT = "leader_election:LeaderElection.elect"
+_MARKED = "leader_election:LeaderElection._elect_marked"
+_BUILDER = "partition_change:PartitionChangeBuilder."
+_JOB = "demotion:job_changes"
+
+BUGS = {
+    "election-always-unclean": (_ELECT, "election is not ElectionType.UNCLEAN or ", ""),
+    "election-of-last-leader-first": (_ELECT, "not candidates and draft.last_leader", "draft.last_leader"),
+    "election-forgets-last-leader": (_BUILDER + "_go_offline", "(row.leader,)", "()"),
+    "election-during-catch-up": ("catch_up:CatchUps.delays_election", " or self.is_running(row, now)", ""),
+    "election-in-failed-directory": ("heartbeats:heartbeat", "if failed and not (", "if False and not ("),
+    "isr-ignores-broker-epoch": ("partitions:_check_isr_change", " or epoch not in (-1, broker.epoch)", ""),
+    "elr-keeps-crashed": ("eligible_leaders:find", " and member != failed", ""),
+    "elr-forgets-members": ("eligible_leaders:find", "*row.elr, *row.isr", "*row.isr,"),
+    "elr-at-min-isr": (_BUILDER + "_find_eligible_leaders", "< self._min_isr", "<= self._min_isr"),
+    "elr-outlasts-min-isr": ("eligible_leaders:records_after_change", "not is_enabled(state)", "True"),
+    "elr-beside-lone-leader": (_BUILDER + "_install_leader", "self._min_isr > 1", "True"),
+    "mark-never-set": ("replaced_disks:is_emptied_by", "not broker.is_online(before)", "False"),
+    "mark-never-removed": (_BUILDER + "_apply_target", "LOST in draft.directories", "False"),
+    "mark-ignored": (_MARKED, "len(marked) < len(draft.replicas)", "False"),
+    "mark-bars-all-replicas": (_MARKED, "len(marked) < len(draft.replicas)", "True"),
+    "demotion-during-catch-up": (_JOB, "demoter.catch_ups.is_running(row, context.now)", "False"),
+    "demotion-right-after-failover": ("catch_up:CatchUps.__init__", "now + CATCH_UP_S", "now"),
+    "demotion-to-elr-without-sign": (_JOB, "bool(demoter.enabled_signs(broker_id))", "True"),
+    "demotion-to-elr-only-once": (_JOB, "bool(demoter.enabled_signs(broker_id))", "False"),
+    "demotion-not-repeated": ("auto_demotion:AutoDemoter.run", "self._repeat_jobs(now)", "pass"),
+    "demotion-ignored-by-elections": (_ELECT, "not _DEMOTED_RANKS.isdisjoint(map(self.rank, available))", "False"),
+}
+
+
+@contextmanager
+def planted(name):
+    """Give the controller this bug. The function's code is exchanged, so all modules that import it are affected."""
+    path, right, wrong = BUGS[name]
+    function = pkgutil.resolve_name(f"yakt.controller.{path}")
+    source = textwrap.dedent(inspect.getsource(function))
+    assert source.count(right) == 1, f"{path} has changed: adapt the bug {name}"
+    namespace = dict(function.__globals__)
+    exec(source.replace(right, wrong), namespace)
+    original = function.__code__
+    function.__code__ = namespace[function.__name__].__code__
+    try:
+        yield
+    finally:
+        function.__code__ = original

@@ -1,0 +1,146 @@
+"""YAKt's active controller without a log, and the metadata that it publishes.
+
+This module must also work with the package of the release 0.6.0, for `--release`.
+"""
+
+from typing import NamedTuple
+
+from yakt.controller.active import ActiveController
+from yakt.errors import RefusedError
+from yakt.image.demotion import degraded_brokers, demotion_of
+from yakt.image.image import MetadataImage
+from yakt.metadata.features import ELR_LEVEL, ELR_VERSION, METADATA_VERSION
+from yakt.metadata.records import FeatureLevelRecord
+from yakt.metadata.request import Options, Origin, Request
+from yakt.metadata.settings import ControllerSettings
+
+CLUSTER_ID = "model"
+PORT = 9092
+TICK_S = 4
+"""Time passes in ticks, each with one heartbeat. A tick is under half a session, so that no heartbeat is late."""
+PREFERRED_INTERVAL_S = 20
+DEMOTION_MS = 20_000
+_ORIGIN = Origin(by="model")
+_OPTIONS = Options()
+
+
+class Metadata(NamedTuple):
+    """One version of the metadata. Each dictionary is by broker."""
+
+    offset: int
+    rows: tuple
+    min_isr: int
+    active: dict
+    """The epochs of the brokers that are neither fenced nor shutting down."""
+    directories: dict
+    demoted: dict
+    signs: dict
+
+
+class Probes:
+    """Takes the place of the crash detector, whose probes need a much finer clock."""
+
+    def __init__(self):
+        self.reached = set()
+        self.failures = {}
+
+    def probe(self, broker):
+        if broker.incarnation and broker.fault.accepts_probes:
+            self.reached.add(broker.id)
+            self.failures.pop(broker.id, None)
+        elif broker.id in self.reached:
+            self.failures[broker.id] = self.failures.get(broker.id, 0) + 3
+
+    def host_of(self, broker_id):
+        return "broker"
+
+    def watched_ports(self, broker_id):
+        return [PORT] if broker_id in self.reached and broker_id not in self.failures else []
+
+    def failing_ports(self, broker_id):
+        return {PORT: self.failures[broker_id]} if broker_id in self.failures else {}
+
+
+class YaktController:
+    """Commits each decision at once, and passes what has changed to `world.publish`."""
+
+    def __init__(self, world):
+        self.world = world
+        self.settings = ControllerSettings(
+            node_id=1,
+            cluster_id=CLUSTER_ID,
+            preferred_election_interval_s=PREFERRED_INTERVAL_S,
+            demote_brokers_on=world.setup.enabled_signs,
+            demotion_ms=DEMOTION_MS,
+        )
+        self.image = MetadataImage()
+        levels = [FeatureLevelRecord(METADATA_VERSION, ELR_LEVEL), FeatureLevelRecord(ELR_VERSION, world.setup.elr)]
+        self.image.replay(0, 0, 0, levels)
+        self.probes = Probes()
+        self.rows = {}
+        self.epoch = 0
+        self.fail_over()
+
+    def fail_over(self):
+        image = self.image
+        self.epoch += 1
+        image.skip(image.end_offset + 1, self.epoch)
+        self.active = ActiveController(
+            image, self.settings, self.epoch, image.end_offset, self.world.now, 0, self.world.new_uuid, lambda: 0.5
+        )
+        if self.world.setup.auto_demotion:
+            self.active.crashes = self.probes
+        self._run_jobs(None)
+
+    def do(self, command):
+        """The answer, or None after a refusal."""
+        outcome = self.active.submit(Request(command, _ORIGIN, _OPTIONS), self.world.now, 0)
+        if isinstance(outcome.result, RefusedError):
+            return None
+        if outcome.wrote:
+            self._commit(command)
+            self._run_jobs(command)
+        return outcome.result.pairs
+
+    def note_fetch(self, broker_id):
+        self.active.note_fetch(broker_id, self.world.now)
+
+    def begin_tick(self):
+        """Without these checks, the controller would take a whole tick for a pause of its own."""
+        self.active.sessions.check(self.world.now - TICK_S / 2)
+        self.active.sessions.check(self.world.now)
+
+    def end_tick(self):
+        for broker in self.world.brokers.values():
+            self.probes.probe(broker)
+        self.active.on_deadline(self.world.now, 0)
+        self._commit(None)
+        self._run_jobs(None)
+
+    def _run_jobs(self, command):
+        while self.active._context.jobs:
+            self.active.on_deadline(self.world.now, 0)
+            self._commit(command)
+
+    def _commit(self, command):
+        if not self.active.take_batches():
+            return
+        has_changes = len(self.active.delta) > 0
+        changes = self.active.commit(self.active.end_offset, self.epoch, 0)
+        if has_changes:
+            rows = [change.row for change in changes if change.kind == "partition"]
+            self.rows.update((row.partition, row) for row in rows)
+            self.world.publish(self._metadata(), rows, command)
+
+    def _metadata(self):
+        image = self.image
+        brokers = list(image.brokers.rows())
+        return Metadata(
+            offset=image.end_offset - 1,
+            rows=tuple(self.rows.values()),
+            min_isr=self.world.configured_min_isr,
+            active={row.id: row.epoch for row in brokers if row.active},
+            directories={row.id: row.directories for row in brokers},
+            demoted={row.id: demotion.value for row in brokers if (demotion := demotion_of(image, row.id))},
+            signs={signs.id: signs.names for signs in degraded_brokers(image)},
+        )

@@ -1,0 +1,77 @@
+"""A history as a value, and as one line of text that can be replayed."""
+
+from typing import NamedTuple
+
+
+class ViolationError(Exception):
+    """The history has broken a rule. The message is the same for all histories that break this rule."""
+
+
+class Setup(NamedTuple):
+    """A cluster with one topic. Every broker has a replica of each partition, and broker 11 leads the first."""
+
+    replicas: int = 3
+    min_isr: int = 2
+    partitions: int = 1
+    """The sign `dropped` needs several leaders, so it is enabled only with several partitions."""
+    elr: int = 0
+    unclean: int = 0
+    auto_demotion: int = 0
+
+    @property
+    def broker_ids(self):
+        return (11, 12, 13)[: self.replicas]
+
+    @property
+    def assignment(self):
+        ids = self.broker_ids
+        return tuple(ids[first:] + ids[:first] for first in range(self.partitions))
+
+    @property
+    def enabled_signs(self):
+        signs = ["stalled", "unreachable"]
+        if self.partitions > 1:
+            signs.append("dropped")
+        return frozenset(signs if self.auto_demotion else ())
+
+
+class Step(NamedTuple):
+    """A `Fault` or a step of `World`, with a broker's id or another number.
+
+    After a step, the brokers exchange all that they can, and each leader takes a record. After a *hurried* step, which
+    is written with "!", the next step follows before any broker has reacted.
+    """
+
+    name: str
+    number: int | None = None
+    is_hurried: bool = False
+
+    def __str__(self):
+        text = self.name if self.number is None else f"{self.name} {self.number}"
+        return text + "!" if self.is_hurried else text
+
+
+class History(NamedTuple):
+    setup: Setup
+    steps: tuple[Step, ...]
+
+    def __str__(self):
+        given = [(name, value) for name, value in self.setup._asdict().items() if value != Setup._field_defaults[name]]
+        settings = " ".join(
+            f"{name}={value}" for name, value in dict([("replicas", self.setup.replicas), *given]).items()
+        )
+        return f"{settings}: {', '.join(map(str, self.steps))}"
+
+
+def parse_steps(text):
+    steps = []
+    for part in filter(None, map(str.strip, text.split(","))):
+        name, _, number = part.removesuffix("!").partition(" ")
+        steps.append(Step(name, int(number) if number else None, part.endswith("!")))
+    return tuple(steps)
+
+
+def parse_history(text):
+    settings, steps = text.split(":")
+    pairs = (word.split("=") for word in settings.split())
+    return History(Setup(**{name: int(value) for name, value in pairs}), parse_steps(steps))

@@ -1,0 +1,161 @@
+"""A controller with the rules of Kafka's ReplicationControlManager and PartitionChangeBuilder.
+
+It shares no logic with YAKt's controller. It has no signs, demotions or marks, and never waits for a catch-up.
+"""
+
+from msgspec.structs import replace
+
+from tests.controller.model.controller import PREFERRED_INTERVAL_S, Metadata
+from tests.controller.model.replica import INELIGIBLE_REPLICA
+from yakt.metadata import commands as c
+from yakt.metadata.directories import UNASSIGNED
+from yakt.metadata.records import NO_LEADER
+from yakt.metadata.rows import PartitionRow
+
+SESSION_S = 9
+INVALID_UPDATE_VERSION = 95
+
+
+class KafkaController:
+    """Has the methods of `YaktController`."""
+
+    def __init__(self, world):
+        self.world = world
+        self.rows = []
+        self.offset = 0
+        self.epochs = {}
+        self.active = {}
+        self.directories = {}
+        self.heartbeat_at = {}
+        self.fail_over()
+
+    def fail_over(self):
+        self.heartbeat_at = dict.fromkeys(self.active, self.world.now)
+        self.balanced_at = self.world.now
+
+    def note_fetch(self, broker_id):
+        """Kafka draws no conclusion from a fetch."""
+
+    def begin_tick(self):
+        """Kafka's sessions use the plain clock."""
+
+    def end_tick(self):
+        now = self.world.now
+        for broker_id, heartbeat_at in list(self.heartbeat_at.items()):
+            if now - heartbeat_at > SESSION_S:
+                self.do(c.FenceBroker(broker_id))
+        if now - self.balanced_at >= PREFERRED_INTERVAL_S:
+            self.balanced_at = now
+            self.do(c.ElectPreferredLeaders())
+
+    def do(self, command):
+        answer = self._decide(command)
+        min_isr = self.world.configured_min_isr
+        metadata = Metadata(self.offset, tuple(self.rows), min_isr, dict(self.active), dict(self.directories), {}, {})
+        if isinstance(command, c.RegisterKafkaBroker) or metadata != self.world.versions[-1]:
+            self.offset += 1
+            self.world.publish(metadata._replace(offset=self.offset), (), command)
+        return answer
+
+    def _decide(self, command):
+        match command:
+            case c.RegisterKafkaBroker():
+                return self._register(command)
+            case c.AlterPartitions() | c.AssignDirectories() if command.epoch != self.epochs[command.broker]:
+                return None
+            case c.AlterPartitions():
+                return {"partitions": [self._alter(change) for change in command.changes]}
+            case c.AssignDirectories():
+                self._assign(command)
+            case c.FenceBroker() | c.HeartbeatBroker(shutdown=True):
+                self.active.pop(command.id, None)
+                self.heartbeat_at.pop(command.id, None)
+                self._remove(command.id, self.rows)
+            case c.HeartbeatBroker():
+                self._heartbeat(command)
+            case c.CreateTopic():
+                for number, ids in enumerate(command.assignment):
+                    directories = (UNASSIGNED,) * len(ids)
+                    self.rows.append(PartitionRow("t", b"t", number, ids, ids, (), (), ids[0], 0, 0, 0, directories, 0))
+            case c.SetConfigs() if command.entity.kind == "topic":
+                for row in self.rows:
+                    self._store(replace(row, elr=(), last_known_elr=()))
+            case c.ElectPreferredLeaders():
+                for row in self.rows:
+                    self._change(row, row.isr, first=row.replicas[0])
+            case c.ElectLeader(unclean=True):
+                row = self.rows[command.partition]
+                self._change(row, row.isr, may_be_unclean=True)
+        return {}
+
+    def _register(self, command):
+        if command.id in self.heartbeat_at:
+            return None
+        is_clean = command.previous_epoch == self.epochs.get(command.id)
+        self._remove(command.id, self.rows, crashed=None if is_clean else command.id)
+        self.epochs[command.id] = self.offset
+        self.directories[command.id] = command.log_dirs
+        return {"epoch": self.offset}
+
+    def _heartbeat(self, command):
+        broker_id = command.id
+        self.heartbeat_at[broker_id] = self.world.now
+        self.directories[broker_id] = tuple(one for one in self.directories[broker_id] if one not in command.offline)
+        self._remove(broker_id, [row for row in self.rows if row.directory_on(broker_id) in command.offline])
+        if broker_id not in self.active and (command.at is None or command.at >= command.epoch):
+            self.active[broker_id] = command.epoch
+            for row in self.rows:
+                self._change(row, row.isr)
+
+    def _alter(self, change):
+        row = self.rows[change.partition]
+        if change.partition_epoch != row.partition_epoch:
+            return {"error": INVALID_UPDATE_VERSION}
+        if any(one not in self.active or epoch not in (-1, self.active[one]) for one, epoch in change.isr):
+            return {"error": INELIGIBLE_REPLICA}
+        self._change(row, tuple(one for one, _ in change.isr))
+        row = self.rows[change.partition]
+        return {"error": 0, "isr": row.isr, "leader_epoch": row.leader_epoch, "partition_epoch": row.partition_epoch}
+
+    def _assign(self, command):
+        [(directory, _, number)] = command.assigned
+        row = self.rows[number]
+        directories = tuple(directory if one == command.broker else row.directory_on(one) for one in row.replicas)
+        row = replace(row, directories=directories)
+        if directory in self.directories[command.broker]:
+            self._change(row, row.isr)
+        else:
+            self._remove(command.broker, [row])
+
+    def _remove(self, broker_id, rows, crashed=None):
+        for row in rows:
+            self._change(row, tuple(one for one in row.isr if one != broker_id), crashed=crashed)
+
+    def _change(self, row, isr, *, first=NO_LEADER, crashed=None, may_be_unclean=False):
+        """Give the partition this ISR, and elect a leader."""
+        setup = self.world.setup
+        elr = ()
+        if setup.elr and len(isr) < self.world.configured_min_isr:
+            elr = tuple(sorted({*row.isr, *row.elr} - {*isr, crashed}))
+        available = [one for one in (first, row.leader, *row.replicas) if self._is_available(row, one)]
+        ranking = [one for one in available if one in (isr or elr or row.last_known_elr)]
+        if setup.unclean or may_be_unclean:
+            ranking += available
+        leader = ranking[0] if ranking else NO_LEADER
+        last_leader = ()
+        if leader == NO_LEADER and not setup.elr:
+            isr = isr or row.isr
+        elif leader == NO_LEADER:
+            last_leader = row.last_known_elr if row.leader == NO_LEADER else (row.leader,)
+        elif leader not in isr:
+            isr = (leader,)
+            elr = tuple(one for one in elr if one != leader) if leader in elr else ()
+        epoch = row.leader_epoch + (leader != row.leader)
+        self._store(replace(row, leader=leader, leader_epoch=epoch, isr=isr, elr=elr, last_known_elr=last_leader))
+
+    def _is_available(self, row, broker_id):
+        return broker_id in self.active and row.directory_on(broker_id) in (UNASSIGNED, *self.directories[broker_id])
+
+    def _store(self, row):
+        if row != self.rows[row.partition]:
+            self.rows[row.partition] = replace(row, partition_epoch=row.partition_epoch + 1)

@@ -1,0 +1,254 @@
+"""Judges the elections of one partition by the manual's rules, and notes the circumstances of each for `losses`.
+
+The referee keeps its own account of the eligible replicas, the last leader and the new directory ids, so a mistake in
+the controller's account cannot excuse itself. The referee does believe the ISR: a wrong one shows as a lost record.
+"""
+
+from enum import Enum, auto
+from typing import NamedTuple
+
+from tests.controller.model.history import ViolationError
+from yakt.metadata import commands as c
+from yakt.metadata.directories import LOST, UNASSIGNED
+from yakt.metadata.records import NO_LEADER
+
+CATCH_UP_S = 50
+MOVE_S = CATCH_UP_S + 14
+"""The time in which a demoted leader must be replaced. It includes a pass of the job, and rounding to ticks."""
+
+
+class Claim(Enum):
+    """Why the new leader may lead."""
+
+    IN_SYNC = auto()
+    ELIGIBLE = auto()
+    LAST_LEADER = auto()
+    ALL_IDS_NEW = auto()
+    UNCLEAN = auto()
+    NAMED = auto()
+
+
+class Cause(Enum):
+    """Why the previous leader was replaced."""
+
+    FAILURE = auto()
+    DEMOTE_COMMAND = auto()
+    ELECT_COMMAND = auto()
+    NEW_SIGN = auto()
+    """The leader has just shown an enabled sign, or has just been demoted for one."""
+    LASTING_SIGN = auto()
+    DEMOTION_JOB = auto()
+    PERIODIC = auto()
+
+
+class Election(NamedTuple):
+    leader_epoch: int
+    leader: int
+    claim: Claim
+    cause: Cause
+    passed_over: set
+    """The replicas with new directory ids that Kafka would have elected, or waited for."""
+    is_overdue: bool
+    """Whether the new leader had its time to catch up, but a fault or a new leader epoch has kept it in the ISR."""
+    is_wait_waived: bool
+    """Whether the old leader shows a sign, and the new one joined the ISR under another controller or leader."""
+    joined_by_stale_request: bool
+
+
+class Referee:
+    def __init__(self, world, row):
+        self.world = world
+        self.row = row
+        self.eligible = set()
+        self.last_leader = row.leader
+        self.new_ids = set()
+        """The replicas that have got a new directory id, and have not been in sync with a leader since reporting it."""
+        self.unreported = set()
+        self.registered = {one: broker.directory for one, broker in world.brokers.items()}
+        self.joined_at = dict.fromkeys(row.isr, world.now)
+        self.joined_under = dict.fromkeys(row.isr, (world.controller.epoch, row.leader))
+        self.stale_joins = set()
+        """The replicas that were last added to the ISR by a request for which the leader no longer waited."""
+        self.leader_hindered_at = -1
+        self.elections = []
+        self.needed_operator = False
+        self.restart_wait()
+
+    def restart_wait(self):
+        self.movable_since = self.world.now
+
+    def note_operation(self, rows, command):
+        before, after = self.world.versions[-2:]
+        if before.min_isr != after.min_isr and self.row.leader != NO_LEADER:
+            self.eligible.clear()
+        if isinstance(command, c.AssignDirectories) and command.assigned[0][2] == self.row.partition:
+            self.unreported.discard(command.broker)
+            self._trust_in_sync()
+        for row in rows:
+            self._note_change(row, command)
+        if isinstance(command, c.RegisterKafkaBroker):
+            self.eligible -= _crashed(command)
+            if command.log_dirs[0] != self.registered[command.id]:
+                self.registered[command.id] = command.log_dirs[0]
+                self.new_ids.add(command.id)
+                self.unreported.add(command.id)
+        self._trust_in_sync()
+        if self.row.leader != NO_LEADER and not self._available(self.row, [self.row.leader]):
+            raise ViolationError("a broker leads although it is fenced, or its directory is offline")
+
+    def _trust_in_sync(self):
+        if self.new_ids and self.row.leader != NO_LEADER:
+            self.new_ids -= set(self.row.isr) - self.unreported
+
+    def _note_change(self, row, command):
+        world = self.world
+        before = self.row
+        if isinstance(command, c.AlterPartitions):
+            for member in set(row.isr).difference(before.isr):
+                self._note_join(member, command)
+        claim = None
+        if row.leader not in (before.leader, NO_LEADER):
+            claim = self._note_election(row, command)
+            self.last_leader = row.leader
+            self.new_ids.discard(row.leader)
+        is_clean = claim in (None, Claim.IN_SYNC, Claim.ELIGIBLE)
+        if world.setup.elr and is_clean and len(row.isr) < world.configured_min_isr:
+            self.eligible = self.eligible.union(before.isr).difference(row.isr)
+        else:
+            self.eligible = set()
+        if row.leader_epoch != before.leader_epoch:
+            self.leader_hindered_at = world.now  # In a new epoch, the leader measures each follower's lag anew.
+        self.row = row
+        self.restart_wait()
+
+    def _note_join(self, member, command):
+        if self.row.directory_on(member) == LOST:
+            self.new_ids.discard(member)  # The report of an earlier new id will do.
+        self.joined_at[member] = self.world.now
+        self.joined_under[member] = (self.world.controller.epoch, self.row.leader)
+        self.stale_joins.discard(member)
+        leader = self.world.brokers[command.broker].replicas[self.row.partition]
+        if command.changes[0] is not leader.pending:
+            self.stale_joins.add(member)
+
+    # --- safety
+
+    def _note_election(self, row, command):
+        metadata = self.world.versions[-1]
+        leader = row.leader
+        claim = self._find_claim(row, command)
+        cause = self._find_cause(row, command)
+        if cause is not Cause.FAILURE and claim not in (Claim.IN_SYNC, Claim.ELIGIBLE):
+            raise ViolationError("a live leader was replaced in an unclean election")
+        if claim is Claim.ELIGIBLE and cause in (Cause.DEMOTION_JOB, Cause.PERIODIC, Cause.ELECT_COMMAND):
+            raise ViolationError("a replica outside the ISR replaced a live leader that shows no enabled sign")
+        rivals = self.eligible if claim is Claim.ELIGIBLE else row.isr
+        if leader in metadata.demoted and self._preferable(row, rivals):
+            raise ViolationError("a demoted broker was elected instead of a healthy one")
+        joined_at = self.joined_at[leader]
+        is_earlier_join = self.joined_under[leader] != (self.world.controller.epoch, self.row.leader)
+        election = Election(
+            row.leader_epoch,
+            leader,
+            claim,
+            cause,
+            passed_over=(self.new_ids & self._last_in_sync()) - {leader},
+            is_overdue=self.world.now - joined_at >= CATCH_UP_S and self.leader_hindered_at > joined_at,
+            is_wait_waived=is_earlier_join and self.row.leader in metadata.signs,
+            joined_by_stale_request=leader in self.stale_joins,
+        )
+        self.elections.append(election)
+        return claim
+
+    def _find_claim(self, row, command):
+        leader = row.leader
+        candidates = self.eligible.union(self.row.isr)
+        if isinstance(command, c.ElectLeader):
+            return Claim.NAMED
+        if leader in self.new_ids:
+            if len(self.new_ids) < len(row.replicas):
+                raise ViolationError("a replica with a new directory id was elected, although another has its old id")
+            if leader in self._last_in_sync():
+                return Claim.ALL_IDS_NEW
+        elif leader in self.row.isr or isinstance(command, c.AlterPartitions):
+            return Claim.LAST_LEADER if self.row.leader == NO_LEADER else Claim.IN_SYNC
+        elif leader in self.eligible:
+            return Claim.ELIGIBLE
+        elif self._available(row, candidates):
+            raise ViolationError("an unclean election passed over a replica that is in sync or eligible")
+        elif self.world.setup.elr and leader == self.last_leader and candidates <= self.new_ids | _crashed(command):
+            return Claim.LAST_LEADER
+        if not self.world.setup.unclean:
+            raise ViolationError("a replica was elected that is neither in sync nor eligible")
+        return Claim.UNCLEAN
+
+    def _find_cause(self, row, command):
+        after = self.world.versions[-1]
+        previous = self.row.leader
+        enabled = self.world.setup.enabled_signs
+        if not self._available(row, [previous]):
+            return Cause.FAILURE
+        if isinstance(command, c.ElectPreferredLeaders):
+            return Cause.ELECT_COMMAND
+        if previous not in after.demoted:
+            if command is not None or row.leader != row.replicas[0]:
+                raise ViolationError("a live leader was replaced without a reason")
+            return Cause.PERIODIC
+        if isinstance(command, c.DemoteBroker | c.SetConfigs):
+            return Cause.DEMOTE_COMMAND
+        if enabled.isdisjoint(after.signs.get(previous, ())):
+            return Cause.DEMOTION_JOB
+        earlier = self.world.before_tick
+        is_new = previous not in earlier.demoted or enabled.isdisjoint(earlier.signs.get(previous, ()))
+        return Cause.NEW_SIGN if is_new else Cause.LASTING_SIGN
+
+    def _last_in_sync(self):
+        return self.eligible.union(self.row.isr) or {self.last_leader}
+
+    def _available(self, row, members):
+        metadata = self.world.versions[-1]
+        active = (one for one in members if one in metadata.active and one not in self.new_ids)
+        return [one for one in active if row.directory_on(one) in (UNASSIGNED, *metadata.directories[one])]
+
+    def _preferable(self, row, members):
+        """The members that outrank any demoted broker."""
+        metadata = self.world.versions[-1]
+        return [one for one in self._available(row, members) if one not in metadata.demoted | metadata.signs]
+
+    # --- progress
+
+    def check_progress(self):
+        """Call this after each tick."""
+        world = self.world
+        metadata = world.versions[-1]
+        row = self.row
+        if row.leader == NO_LEADER:
+            if self._available(row, self._last_in_sync()):
+                raise ViolationError("a partition is offline although a replica may lead")
+            return
+        fault = world.brokers[row.leader].fault
+        if not (fault.sends and fault.learns):
+            self.leader_hindered_at = world.now
+        if row.leader not in metadata.demoted or not self._preferable(row, self._successors()):
+            self.restart_wait()
+        elif world.now - self.movable_since > MOVE_S:
+            raise ViolationError("a demoted broker keeps a partition that a healthy one could lead")
+
+    def _successors(self):
+        signs = self.world.versions[-1].signs.get(self.row.leader, ())
+        may_leave_isr = len(self.row.isr) == 1 and not self.world.setup.enabled_signs.isdisjoint(signs)
+        return self.eligible if may_leave_isr else self.row.isr
+
+    def check_needs_operator(self):
+        """The partition is offline although all brokers work. Only new directory ids can justify that."""
+        old_ids = set(self.row.replicas) - self.new_ids
+        may_return = self.world.setup.elr and self.last_leader in old_ids
+        if self.world.setup.unclean or not old_ids or may_return:
+            raise ViolationError("after healing, a partition stays offline")
+        self.needed_operator = True
+
+
+def _crashed(command):
+    """The broker, if any, that registers with this command after an unclean shutdown."""
+    is_unclean_start = isinstance(command, c.RegisterKafkaBroker) and command.previous_epoch == -1
+    return {command.id} if is_unclean_start else set()

@@ -1,0 +1,290 @@
+"""A controller and its brokers: carries out the steps of a history, and heals the cluster at its end."""
+
+from itertools import count
+
+from tests.controller.model.broker import FAULTS, HEALTHY, Broker
+from tests.controller.model.controller import TICK_S, YaktController
+from tests.controller.model.history import ViolationError
+from tests.controller.model.losses import Ledger
+from tests.controller.model.referee import Referee
+from yakt.metadata import commands as c
+from yakt.metadata.entities import Entity
+from yakt.metadata.records import NO_LEADER
+
+LAG_CHECK_S = 12
+"""Kafka's leaders look for lagging followers every 15 s. This is the nearest shorter time in whole ticks."""
+UNFLUSHED_RECORDS = 4
+HEALING_S = 200
+ROUNDS_MAX = 30
+
+
+class World:
+    """`trace` is called with a line for each step and each change of a partition."""
+
+    def __init__(self, setup, controller_class=YaktController, trace=None):
+        self.setup = setup
+        self.trace = None
+        self.now = 0
+        self.configured_min_isr = setup.min_isr
+        self.versions = []
+        """Each version of the metadata so far."""
+        # With a method, the controller's context would close a cycle that the garbage collector does not track.
+        self.new_uuid = (b"model%11d" % number for number in count()).__next__
+        self._serials = count()
+        self.ledgers = [Ledger(self) for _ in range(setup.partitions)]
+        self.referees = []
+        self.brokers = {one: Broker(one, self) for one in setup.broker_ids}
+        self.controller = controller_class(self)
+        self.do = self.controller.do
+        for broker in self.brokers.values():
+            broker.start()
+        configs = (
+            ("min.insync.replicas", str(setup.min_isr)),
+            ("unclean.leader.election.enable", "true" if setup.unclean else "false"),
+        )
+        self.do(c.CreateTopic("t", assignment=setup.assignment, configs=configs))
+        if controller_class is YaktController:
+            self.referees = [Referee(self, row) for row in self.versions[-1].rows]
+        self._tick()
+        self._react()
+        self.trace = trace
+
+    def publish(self, metadata, changed_rows, command):
+        """The controller has made these changes, because of `command` or, with None, by itself."""
+        self.versions.append(metadata)
+        if self.trace:
+            self._trace_changes(*self.versions[-2:])
+        for number, referee in enumerate(self.referees):
+            referee.note_operation([row for row in changed_rows if row.partition == number], command)
+
+    def run(self, steps):
+        for step in steps:
+            if self.trace:
+                self.trace(f"{self.now:4} s  {step}")
+            if step.name in FAULTS:
+                self.brokers[step.number].fault = FAULTS[step.name]
+            elif step.name in ("wait", "min_isr"):
+                getattr(self, step.name)(step.number)
+            elif step.number is None:
+                getattr(self, step.name)()
+            else:
+                getattr(self, step.name)(self.brokers[step.number])
+            if not step.is_hurried:
+                self._react()
+        self._heal()
+
+    # --- steps: processes and disks. A step that does not apply does nothing, so that any step can be left out.
+
+    def stop(self, broker):
+        """A controlled shutdown. The broker does not wait for a controller that withholds its consent."""
+        broker.heartbeat(shutdown=True)
+        if broker.epoch is not None:
+            broker.heartbeat(shutdown=True)
+            broker.clean_epoch = -1 if broker.failed_directories else broker.epoch
+        broker.exit()
+
+    def kill(self, broker):
+        broker.exit()
+
+    def power_off(self, broker):
+        if broker.epoch is not None:
+            for replica in broker.replicas:
+                replica.destroy_from(-UNFLUSHED_RECORDS)
+        broker.exit()
+
+    def start(self, broker):
+        if broker.incarnation is None:
+            broker.start()
+
+    def new_id(self, broker):
+        """Start with a new directory id beside intact logs."""
+        if broker.incarnation is None:
+            broker.directory = self.new_uuid()
+            broker.start()
+
+    def wipe(self, broker):
+        """Start with an empty directory. The proof of a clean shutdown remains, as it does after `rm -rf *`."""
+        if broker.incarnation is None:
+            for replica in broker.replicas:
+                replica.destroy_from(0)
+            self.new_id(broker)
+
+    def fail_directory(self, broker):
+        """The directory with the replicas is offline until the next start."""
+        if broker.metadata is not None:
+            broker.failed_directories = (broker.directory,)
+            for replica in broker.replicas:
+                replica.close()
+            broker.heartbeat()
+
+    def repair(self, broker):
+        broker.fault = HEALTHY
+        broker.heartbeat()
+
+    # --- steps: single messages, which also get through a fault
+
+    def write(self):
+        """Each broker that takes itself for a leader appends a record."""
+        serial = next(self._serials)
+        for leader in self._leaders():
+            if leader.broker.fault.appends:
+                leader.append(serial, self.now)
+
+    def learn(self, broker):
+        """The broker applies only the next version of the metadata."""
+        if broker.metadata not in (None, self.versions[-1]):
+            broker.learn(self.versions[self.versions.index(broker.metadata) + 1])
+
+    def fetch(self, broker):
+        broker.fetch(is_slow=False)
+
+    def send(self, broker):
+        if broker.outbox:
+            broker.send()
+
+    def lose_response(self, broker):
+        """The oldest request arrives, but the broker will repeat it."""
+        if broker.outbox:
+            self.do(broker.outbox[0])
+
+    def retry(self, broker):
+        """The broker repeats its oldest request on a new connection, and so overtakes the first copy."""
+        if broker.outbox:
+            broker.copy_in_transit = broker.outbox[0]
+            broker.send()
+
+    def deliver_copy(self, broker):
+        if broker.copy_in_transit:
+            self.do(broker.copy_in_transit)
+            broker.copy_in_transit = None
+
+    # --- steps: the controller and the operator
+
+    def wait(self, seconds):
+        for _ in range(seconds // TICK_S):
+            self._tick()
+
+    def failover(self):
+        for referee in self.referees:
+            referee.restart_wait()
+        self.controller.fail_over()
+
+    def fence(self, broker):
+        """End the session early, as crash detection does, rightly or not."""
+        self.do(c.FenceBroker(broker.id))
+
+    def demote(self, broker):
+        self.do(c.DemoteBroker(broker.id))
+
+    def demote_by_config(self, broker):
+        if self.versions[-1].demoted.get(broker.id) != "true":
+            self.do(c.SetConfigs(Entity("broker", str(broker.id)), (("yakt.demoted", "true"),)))
+
+    def promote(self, broker):
+        self.do(c.PromoteBroker(broker.id))
+
+    def elect(self):
+        self.do(c.ElectPreferredLeaders())
+
+    def min_isr(self, value):
+        if value != self.configured_min_isr and value <= self.setup.replicas:
+            self.configured_min_isr = value
+            self.do(c.SetConfigs(Entity("topic", "t"), (("min.insync.replicas", str(value)),)))
+
+    # --- what happens by itself
+
+    def _leaders(self):
+        return [replica for broker in self.brokers.values() for replica in broker.replicas if replica.is_leader]
+
+    def _react(self):
+        self._exchange()
+        self.write()
+        self._exchange()
+
+    def _exchange(self):
+        """The brokers do all that their faults allow, until the metadata stays the same."""
+        running = [broker for broker in self.brokers.values() if broker.epoch is not None]
+        for _ in range(ROUNDS_MAX):
+            latest = self.versions[-1]
+            for broker in running:
+                if broker.metadata is not latest and broker.fault.learns:
+                    broker.learn(latest)
+            for broker in running:
+                if broker.fault.fetches:
+                    broker.fetch(not broker.fault.keeps_up)
+            for broker in running:
+                while broker.outbox and broker.fault.sends:
+                    broker.send()
+            if latest is self.versions[-1]:
+                return
+        raise ViolationError("the metadata never stops changing")
+
+    def _tick(self):
+        self.now += TICK_S
+        self.before_tick = self.versions[-1]
+        self.controller.begin_tick()
+        for broker in self.brokers.values():
+            broker.heartbeat()
+        self.controller.end_tick()
+        if self.now % LAG_CHECK_S == 0:
+            for leader in self._leaders():
+                leader.drop_lagging(self.now)
+        self._exchange()
+        for referee in self.referees:
+            referee.check_progress()
+
+    def _heal(self):
+        """End all faults. Manual demotions stay, and the operator acts only where the manual says so."""
+        if self.trace:
+            self.trace(f"{self.now:4} s  healing")
+        for broker in self.brokers.values():
+            self.deliver_copy(broker)
+            self.repair(broker)
+            if broker.failed_directories:
+                self.stop(broker)
+            self.start(broker)
+        self._react()
+        deadline = self.now + HEALING_S
+        while problem := self._find_problem():
+            if self.now >= deadline:
+                raise ViolationError(f"after healing, {problem}")
+            self._tick()
+            if self.versions[-1].active == {one: broker.epoch for one, broker in self.brokers.items()}:
+                self._elect_by_hand()
+
+    def _elect_by_hand(self):
+        for number, row in enumerate(self.versions[-1].rows):
+            if row.leader == NO_LEADER:
+                if self.referees:
+                    self.referees[number].check_needs_operator()
+                logs = {one: broker.replicas[number].log[-1:] for one, broker in self.brokers.items()}
+                self.do(c.ElectLeader("t", number, unclean=True, to=max(logs, key=logs.get)))
+
+    def _find_problem(self):
+        metadata = self.versions[-1]
+        if metadata.signs or "auto" in metadata.demoted.values():
+            return "a sign or an automatic demotion remains"
+        if any(broker.metadata is not metadata for broker in self.brokers.values()):
+            return "a broker is not registered"
+        for number, row in enumerate(metadata.rows):
+            if row.leader == NO_LEADER or len(row.isr) < len(row.replicas) or row.elr or row.recovery:
+                return "a partition is not fully in sync"
+            if row.leader in metadata.demoted and len(metadata.demoted) < len(row.replicas):
+                return "a demoted broker still leads"
+            leader = self.brokers[row.leader].replicas[number]
+            for broker in self.brokers.values():
+                if row.directory_on(broker.id) != broker.directory:
+                    return "the metadata has a wrong directory"
+                if broker.replicas[number].log != leader.log[: leader.high_watermark]:
+                    return "a log differs from the committed records"
+        return None
+
+    def _trace_changes(self, before, after):
+        if (before.demoted, before.signs) != (after.demoted, after.signs):
+            signs = {one: "+".join(names) for one, names in after.signs.items()}
+            self.trace(f"{self.now:4} s      demoted={after.demoted} signs={signs}")
+        for old, row in zip(before.rows, after.rows, strict=True):
+            if (old.leader_epoch, old.isr, old.elr) != (row.leader_epoch, row.isr, row.elr):
+                ends = {one: len(broker.replicas[row.partition].log) for one, broker in self.brokers.items()}
+                state = f"leader={row.leader} epoch={row.leader_epoch} isr={list(row.isr)} elr={list(row.elr)}"
+                self.trace(f"{self.now:4} s      {row.name} {state} log ends={ends}")

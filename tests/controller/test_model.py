@@ -1,0 +1,155 @@
+"""Short runs of the model of replication, and tests that the model can fail."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.controller.model.__main__ import main
+from tests.controller.model.bugs import BUGS, planted
+from tests.controller.model.history import parse_history
+from tests.controller.model.losses import Loss
+from tests.controller.model.search import judge, lost_on_kafka, random_history, short_histories, shorten
+from tests.support.releases import check_out
+
+DOCS = Path(__file__).parents[2] / "docs"
+CATCH_UP = "stop 11, slow 11, start 11"
+DEMOTED_CATCH_UP = f"replicas=2: demote 12, {CATCH_UP}"
+RAISED = "replicas=2 min_isr=1 elr=1: stall 11, min_isr 2, cut 12, wait 44"
+STALE = "delay 11, fence 12, repair 12, cut 12!, fence 12!, retry 11, wait 4, deliver_copy 11, stop 11"
+
+
+def failures(histories):
+    return {str(history): violation for history in histories if (violation := judge(history).violation)}
+
+
+@pytest.mark.parametrize("first_seed", [0, 100, 200, 300])
+def test_random_histories_break_no_rule(first_seed):
+    assert failures(map(random_history, range(first_seed, first_seed + 100))) == {}
+
+
+def test_no_single_large_step_breaks_a_rule():
+    assert failures(short_histories(1)) == {}
+
+
+@pytest.mark.slow
+def test_no_pair_of_large_steps_breaks_a_rule():
+    assert failures(short_histories(2)) == {}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"{DEMOTED_CATCH_UP}, wait 24, failover, wait 72",
+        "replicas=2: stop 11, wait 12, slow 11, start 11, min_isr 1, wait 24",
+        "replicas=2: stop 11, wait 12, slow 11, start 11, delay 12, min_isr 1, failover, wait 24",
+        "replicas=3: stop 12, stop 13, slow 13, start 13, start 12, demote 12, demote 13, stop 11, promote 13, wait 12",
+    ],
+)
+def test_a_second_event_during_a_catch_up_loses_nothing(text):
+    assert judge(parse_history(text))[:2] == (None, {})
+
+
+EXAMPLES = {
+    Loss.FAILED_LEADER: ("replicas=2: slow 12, kill 11", "A leader crashes"),
+    Loss.PREFERRED_ELECTION: ("replicas=3: stop 11, start 11, slow 11, wait 24", "preferred leader takes over"),
+    Loss.DEMOTED_LEADER: ("replicas=2: slow 12, demote 11", "A live leader is [demoted]"),
+    Loss.BACKLOG_AT_ELECT: (f"replicas=2: {CATCH_UP}, elect", "before it has caught up"),
+    Loss.BACKLOG_AT_DEMOTE: (f"replicas=2: {CATCH_UP}, demote 12", "before it has caught up"),
+    Loss.BACKLOG_AT_SIGN: (
+        "replicas=2 auto_demotion=1: stop 12, slow 12, start 12, hide 11, wait 16",
+        "skip that wait",
+    ),
+    Loss.BACKLOG_OVERDUE: (f"replicas=2: {CATCH_UP}, delay 12, wait 72", "still behind after"),
+    Loss.RAISED_MIN_ISR_FENCED: (f"{RAISED}, stop 11", "is raised while"),
+    Loss.RAISED_MIN_ISR_DEMOTED: (f"{RAISED}, demote 11", "is raised while"),
+    Loss.STALE_REQUEST: (f"replicas=2 min_isr=1: {STALE}", "has given it up"),
+    Loss.POWER: ("replicas=2 elr=1: kill 12, fence 12, power_off 11", "The last leader loses power"),
+    Loss.POWER_BESIDE_NEW_ID: ("replicas=2 elr=1: stop 12, power_off 11, new_id 12", "passes over"),
+    Loss.UNCLEAN: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, start 12", "An [unclean election]"),
+    Loss.UNCLEAN_BESIDE_NEW_ID: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, new_id 11", "passes over"),
+    Loss.LOST_DISKS: ("replicas=2 min_isr=1: stop 12, stop 11, wipe 11", "lose their disks"),
+    Loss.ALL_IDS_NEW: ("replicas=2: stop 11, stop 12, new_id 11, wipe 12", "lose their disks"),
+}
+"""For each loss, a history, and words from its row in the manual."""
+
+
+@pytest.mark.parametrize("loss", Loss)
+def test_each_admitted_loss_occurs_and_kafka_shares_it_as_declared(loss):
+    history = parse_history(EXAMPLES[loss][0])
+    result = judge(history)
+    assert result.violation is None
+    acks = "all" if result.losses[loss, "all"] else "1"
+    assert result.losses[loss, acks] > 0
+    assert (lost_on_kafka(history)[acks] > 0) == loss.is_shared
+
+
+def test_the_manual_lists_each_admitted_loss():
+    section = (DOCS / "broker-failures.md").read_text().split("## When acknowledged records can be lost")[1]
+    table = section.split("\n## ")[0]
+    assert [loss for loss, (_, words) in EXAMPLES.items() if words not in table] == []
+
+
+def test_an_empty_disk_loses_records_only_under_kafkas_rules():
+    history = parse_history("replicas=2: stop 12!, stop 11, wipe 11")
+    assert judge(history)[:2] == (None, {})
+    assert lost_on_kafka(history)["all"] > 0
+
+
+WITNESSES = {
+    "election-always-unclean": "replicas=2: stop 12, stop 11, start 12",
+    "election-of-last-leader-first": "replicas=2 elr=1: stop 12, power_off 11, fence 11, start 11",
+    "election-forgets-last-leader": "replicas=2 min_isr=1 elr=1: stop 12, kill 11",
+    "election-during-catch-up": f"replicas=2: {CATCH_UP}, wait 24",
+    "election-in-failed-directory": "replicas=2: fail_directory 11",
+    "isr-ignores-broker-epoch": (
+        "replicas=2: delay 11, fence 12, repair 12, power_off 12, fence 12, cut 12, start 12, send 11, stop 11"
+    ),
+    "elr-keeps-crashed": "replicas=2 elr=1: power_off 12, fence 12, stop 11, start 12",
+    "elr-forgets-members": "replicas=2 elr=1: stop 12, stop 11, start 12, wait 4",
+    "elr-at-min-isr": "replicas=2 min_isr=1 elr=1: stop 12, stop 11, start 12",
+    "elr-outlasts-min-isr": "replicas=2 elr=1: stop 12, min_isr 1, stop 11, start 12",
+    "elr-beside-lone-leader": "replicas=2 elr=1: stop 12, stop 11, min_isr 1, start 11, stop 11, start 12",
+    "mark-never-set": "replicas=2: stop 12, stop 11, wipe 11",
+    "mark-never-removed": "replicas=2: stop 12, stop 11, wipe 12",
+    "mark-ignored": "replicas=2: stop 12, stop 11, wipe 11",
+    "mark-bars-all-replicas": "replicas=2: stop 12, stop 11, new_id 11, new_id 12",
+    "demotion-during-catch-up": f"{DEMOTED_CATCH_UP}, wait 12",
+    "demotion-right-after-failover": f"{DEMOTED_CATCH_UP}, failover, wait 4",
+    "demotion-to-elr-without-sign": "replicas=2 elr=1: demote 12, stop 11, cut 11, start 11, wait 12",
+    "demotion-to-elr-only-once": "replicas=2 elr=1 auto_demotion=1: block 11, wait 16, stop 12, start 12, wait 72",
+    "demotion-not-repeated": "replicas=2: demote 11, stop 12",
+    "demotion-ignored-by-elections": "replicas=3: demote 12, stop 11",
+}
+"""A history that shows each bug, because searching for all of them takes minutes. `--bug NAME` does search."""
+
+
+@pytest.mark.parametrize("bug", BUGS)
+def test_the_model_catches_a_deliberate_bug(bug):
+    history = parse_history(WITNESSES[bug])
+    with planted(bug):
+        assert judge(history).violation
+    assert judge(history).violation is None
+
+
+def test_shortening_leaves_only_the_steps_that_matter():
+    history = parse_history("replicas=3 elr=1: failover, demote 12!, wait 4, hide 13, stop 11, start 11")
+    with planted("demotion-ignored-by-elections"):
+        assert str(shorten(history, lambda result: result.violation)) == "replicas=3: demote 12, stop 11"
+
+
+def test_a_search_prints_a_failure_that_can_be_replayed(capsys):
+    bug = "--bug=election-always-unclean"
+    assert main([bug, "--histories=20"]) == 1
+    output = capsys.readouterr().out
+    assert "Under Kafka's rules:" in output
+    text = output.split("'")[1]
+    assert main([bug, "--replay", text]) == 1
+    assert main(["--replay", text]) == 0
+
+
+@pytest.mark.external
+@pytest.mark.processes
+def test_random_histories_show_that_0_6_0_deposes_a_leader_during_a_catch_up(tmp_path, capfd):
+    check_out("561dbd75", tmp_path)  # Skips the test without the git history.
+    assert main(["--release=561dbd75", "--histories=50"]) == 1
+    assert "replaced before its follower had caught up" in capfd.readouterr().out
