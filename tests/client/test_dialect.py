@@ -111,9 +111,10 @@ def test_advice_reaches_the_same_cluster_and_other_text_stays(dialect, text, sho
 
 
 def messages_in(node):
-    """The strings of some source code without its docstrings, with 1 in place of each variable."""
+    """The strings of some source code without its docstrings, with a word for each topic and 1 for other variables."""
     if isinstance(node, ast.JoinedStr):
-        yield "".join(part.value if isinstance(part, ast.Constant) else "1" for part in node.values)
+        parts = (part.value if isinstance(part, ast.Constant) else ast.unparse(part) for part in node.values)
+        yield "".join("orders" if part.endswith("topic}") else "1" if part.startswith("{") else part for part in parts)
     elif isinstance(node, ast.Constant):
         yield str(node.value)
     elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
@@ -123,13 +124,15 @@ def messages_in(node):
 
 @pytest.mark.slow
 def test_no_message_of_a_node_keeps_a_command_in_the_syntax_of_the_protocol():
-    names = re.compile(rf"\b({'|'.join(spec.name for spec in COMMANDS if spec.kind != 'connection')}) \S*[=/0-9]")
+    names = re.compile(
+        rf"\b({'|'.join(spec.name for spec in COMMANDS if spec.kind != 'connection')}) (orders|\S*[=/0-9])"
+    )
     root = Path(cli.__file__).parents[1]
     files = [file for package in ("controller", "queries", "node") for file in (root / package).rglob("*.py")]
     advice = [text for file in files for text in messages_in(ast.parse(file.read_bytes())) if names.search(text)]
     assert len(advice) > 50
     for text in advice:
-        shown = NODE.finding(re.sub(r" 1=", " a.b=", text))
+        shown = NODE.command(re.sub(r" 1=", " a.b=", text))
         assert "--server" in shown
         assert not names.search(shown)
 

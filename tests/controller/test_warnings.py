@@ -134,7 +134,7 @@ def test_the_advice_after_unregistering_removes_the_replicas():
 
 def test_the_advice_after_deleting_a_partition_brings_it_back():
     cluster = brokers()
-    advice = run(cluster, "PARTITION DELETE t:0").partition("lost; ")[2].partition(" brings")[0]
+    advice = cluster.do(command_of(cluster, "PARTITION DELETE t:0"))["hint"]
     assert run(cluster, advice) == ""
     assert partition(cluster).leader in range(11, 16)
 

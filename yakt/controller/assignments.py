@@ -95,7 +95,7 @@ def delete(state: State, command: DeletePartition, context: DecisionContext) -> 
         eligible_leader_replicas=() if row.elr else None,
         last_known_elr=() if row.last_known_elr else None,
     )
-    return Decision([deleted], {})
+    return Decision([deleted], {"hint": f"PARTITION CREATE {command.topic} partition={command.partition}"})
 
 
 def reassign(state: State, command: ReassignPartition, context: DecisionContext) -> Decision:

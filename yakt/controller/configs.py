@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from itertools import takewhile
 
 from yakt.controller import broker_configs, config_warnings, demotion, eligible_leaders
 from yakt.controller.config_rules import check_together
@@ -38,14 +39,18 @@ def set_configs(state: State, command: SetConfigs, context: DecisionContext) -> 
 
 def delete_configs(state: State, command: DeleteConfigs, context: DecisionContext) -> Decision:
     """CONFIG DELETE: return to the defaults. A key that does not exist is refused, one that is not set is ignored."""
-    decision = _change(state, context, command.entity, dict.fromkeys(command.keys))
     resource_type, name = config_resource(command.entity)
+    before = state.configs_set(resource_type, name)
+    keys = tuple(takewhile(lambda key: key in before or not key.startswith("#"), command.keys))
+    decision = _change(state, context, command.entity, dict.fromkeys(keys))
     known = config_keys.KNOWN_KEYS.get(command.entity.kind)
     for key in command.keys:
-        if known is not None and key not in known and state.config(resource_type, name, key) is None:
+        if known is not None and key not in known and key not in before:
             raise config_keys.unknown_key(known, command.entity.kind, key)
     if resource_type == BROKER_CONFIG:
-        warnings = _check_deleted_names(command.keys, state.configs_set(resource_type, name))
+        warnings = _check_deleted_names(keys, before)
+        if len(keys) < len(command.keys):
+            warnings.append("the keys from # on are ignored: a comment needs a line of its own")
         if warnings:
             risks = f"{decision.pairs['warning']}; " if "warning" in decision.pairs else ""
             decision.pairs["warning"] = risks + _joined(warnings)
@@ -56,7 +61,7 @@ def _check_deleted_names(keys: Sequence[str], before: Mapping[str, str]) -> list
     """The warnings for the keys that a broker does not have, and that Kafka does not know. Raises RefusedError.
 
     A plug-in's config may have any name, so whatever is set can be deleted. But another word that does not even look
-    like a name, such as `#`, `--dry-run` or the 11 of `broker/ 11`, shows that the whole line was meant differently.
+    like a name, such as `--dry-run` or the 11 of `broker/ 11`, shows that the whole line was meant differently.
     """
     deletes_something = any(key in before for key in keys)
     warnings = []
@@ -75,8 +80,6 @@ def _check_deleted_names(keys: Sequence[str], before: Mapping[str, str]) -> list
 
 
 def _advice_for_word(word: str) -> str:
-    if word.startswith("#"):
-        return "a comment needs a line of its own"
     if word.endswith("\\"):
         return "write the whole command in one line"
     if word.isdecimal():

@@ -303,8 +303,7 @@ def _delete_partition(
 ) -> Iterator[str]:
     yield (
         "Kafka's clients cannot cope with a deleted partition: they still count it, so records that are sent to it "
-        f"time out. Its records are lost; PARTITION CREATE {command.topic} partition={command.partition} brings it "
-        "back empty."
+        "time out. Its records are lost, so it is empty if you create it again."
     )
     if command.topic in _COORDINATED:
         owner, stored = _COORDINATED[command.topic]
