@@ -53,7 +53,8 @@ def test_the_scripts_import_nothing_from_the_working_directory(clone: Path, tmp_
 
 @pytest.mark.slow
 def test_first_use_and_warm_start(clone: Path, tmp_path: Path) -> None:
-    first = run(clone / "tools" / "yakt", "a b", "c", cwd=tmp_path)
+    first = run(clone / "tools" / "yakt", "a b", "c", cwd=tmp_path, PYTHONDONTWRITEBYTECODE="1")
+    assert list(clone.glob("yakt/__pycache__/__main__.*.pyc")), "the set-up compiles the checkout"
     assert first.stdout == f"{clone / '.venv'}|a b|c\n", first.stderr
     assert all(line.startswith("yakt: ") for line in first.stderr.splitlines())
 

@@ -9,7 +9,6 @@ that ask at the same time. `routing` decides what is sent where, as for the Trio
 """
 
 import os
-import secrets
 import threading
 import time
 from collections.abc import Generator, Iterator, Sequence
@@ -108,7 +107,7 @@ class BlockingClient:
         `timeout` is in seconds, for all attempts together. Raises RefusedError, whose `maybe` is true if the outcome is
         unknown, and NotReachedError if no server took the command.
         """
-        return self._ask(command_request(command, words, keys, lambda: secrets.token_hex(12)), timeout)
+        return self._ask(command_request(command, words, keys, lambda: os.urandom(12).hex()), timeout)
 
     def ask_line(self, line: str, *, timeout: float | None = None) -> Reply:
         """Send a line as a person types it. It is sent once and as it is, so it gets no request id.

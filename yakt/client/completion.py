@@ -4,8 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
-from yakt.client.flags import CONFIG, flags_of, is_switch, takes_configs, translate_flags
-from yakt.client.translation import with_declared_name
+from yakt.client.flags import CONFIG, flags_of, is_switch, takes_configs, translate_flags, with_declared_name
 from yakt.line.arguments import PartitionName
 from yakt.line.completion import Suggestion, complete
 from yakt.line.declarations import COMMANDS

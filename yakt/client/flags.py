@@ -1,4 +1,4 @@
-"""The flags of a command, such as `--partitions 6`, derived from its declaration. Pure.
+"""The flags of a command, such as `--partitions 6`, and its other names, derived from its declaration. Pure.
 
 The client translates flags into the `key=value` options of a line, so they also work with nodes of earlier releases.
 A flag that the command does not declare is never passed on in any form, because a node could take it as data.
@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.line.arguments import Boolean, OffsetOrTime, shown
 from yakt.line.common_options import keys_of, option_of
+from yakt.line.declarations import COMMANDS
 from yakt.line.mistaken_options import find_meant_option
 from yakt.line.registry import CommandSpec, Option, find_similar
 from yakt.line.requests import looks_like_flag
@@ -32,6 +33,18 @@ _NO_BROKERS = (
     "this command has no option {}, because it is sent to a YAKt node and not to a Kafka broker; name the node with "
     "--server HOST:PORT, where PORT is its line port, such as 7201"
 )
+
+
+def with_declared_name(words: Sequence[str]) -> list[str]:
+    """Replace the names that other tools have: `describe` for a noun's read, and `cluster health` for `health`."""
+    noun, verb = (*(word.upper() for word in words[:2]), "", "")[:2]
+    if noun == "CLUSTER" and verb in ("HEALTH", "STATUS", "SUMMARY"):
+        return list(words[1:])
+    if verb == "DESCRIBE":
+        for declared in ("show", "get", "list"):
+            if COMMANDS.starting_with((noun, declared.upper())):
+                return [words[0], declared, *words[2:]]
+    return list(words)
 
 
 def flags_of(spec: CommandSpec) -> dict[str, Option]:

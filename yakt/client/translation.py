@@ -4,7 +4,7 @@ import re
 import time
 from collections.abc import Callable, Sequence
 
-from yakt.client.flags import translate_flags
+from yakt.client.flags import translate_flags, with_declared_name
 from yakt.client.typed_values import convert_values
 from yakt.client.typing_mistakes import check_items, check_line_end
 from yakt.errors import RefusedError
@@ -73,18 +73,6 @@ def translate_line(line: str, *, at_prompt: bool = False, warn: Callable[[str], 
     else:
         translated = ["HELP", *with_declared_name([word for word in words if word.isalpha()][:2])]
     return line if translated == words else " ".join(tag + translated)
-
-
-def with_declared_name(words: Sequence[str]) -> list[str]:
-    """Replace the names that other tools have: `describe` for a noun's read, and `cluster health` for `health`."""
-    noun, verb = (*(word.upper() for word in words[:2]), "", "")[:2]
-    if noun == "CLUSTER" and verb in ("HEALTH", "STATUS", "SUMMARY"):
-        return list(words[1:])
-    if verb == "DESCRIBE":
-        for declared in ("show", "get", "list"):
-            if COMMANDS.starting_with((noun, declared.upper())):
-                return [words[0], declared, *words[2:]]
-    return list(words)
 
 
 def find_spec(words: Sequence[str]) -> CommandSpec | None:
