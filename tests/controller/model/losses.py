@@ -2,6 +2,9 @@
 
 Each record stands for both kinds of producer. It is acknowledged for acks=1 when a leader appends it, and for acks=all
 when a high watermark passes it. It is lost if a broker starts to lead in a later epoch without it.
+
+A *tail* is what the next leader has not copied. A *backlog* is a tail that was written under min ISR, while that
+replica was outside the ISR. The controller's own elections must wait for a backlog.
 """
 
 from collections import defaultdict

@@ -93,6 +93,8 @@ class Referee:
                 self.new_ids.add(command.id)
                 self.unreported.add(command.id)
         self._trust_in_sync()
+        if not self.eligible.issuperset(self.row.elr):
+            raise ViolationError("the ELR has a replica that may lack committed records")
         if self.row.leader != NO_LEADER and not self._available(self.row, [self.row.leader]):
             raise ViolationError("a broker leads although it is fenced, or its directory is offline")
 
