@@ -95,6 +95,11 @@ def test_an_empty_disk_loses_records_only_under_kafkas_rules():
     assert lost_on_kafka(history)["all"] > 0
 
 
+def test_the_last_leader_may_return_as_soon_as_the_last_eligible_replica_registers_after_a_crash():
+    text = "replicas=2 elr=1: stop 11, kill 12, fence 12, new_id 11, kill 11, fence 11, new_id 12"
+    assert judge(parse_history(text))[:2] == (None, {})
+
+
 WITNESSES = {
     "election-always-unclean": "replicas=2: stop 12, stop 11, start 12",
     "election-of-last-leader-first": "replicas=2 elr=1: stop 12, power_off 11, fence 11, start 11",

@@ -164,13 +164,13 @@ class Referee:
 
     def _find_claim(self, row, command):
         leader = row.leader
-        candidates = self.eligible.union(self.row.isr)
+        candidates = self.eligible.union(self.row.isr) - _crashed(command)
         if isinstance(command, c.ElectLeader):
             return Claim.NAMED
         if leader in self.new_ids:
             if len(self.new_ids) < len(row.replicas):
                 raise ViolationError("a replica with a new directory id was elected, although another has its old id")
-            if leader in self._last_in_sync():
+            if leader in (candidates or {self.last_leader}):
                 return Claim.ALL_IDS_NEW
         elif leader in self.row.isr or isinstance(command, c.AlterPartitions):
             return Claim.LAST_LEADER if self.row.leader == NO_LEADER else Claim.IN_SYNC
@@ -178,7 +178,7 @@ class Referee:
             return Claim.ELIGIBLE
         elif self._available(row, candidates):
             raise ViolationError("an unclean election passed over a replica that is in sync or eligible")
-        elif self.world.setup.elr and leader == self.last_leader and candidates <= self.new_ids | _crashed(command):
+        elif self.world.setup.elr and leader == self.last_leader and candidates <= self.new_ids:
             return Claim.LAST_LEADER
         if not self.world.setup.unclean:
             raise ViolationError("a replica was elected that is neither in sync nor eligible")
