@@ -100,6 +100,11 @@ def test_the_last_leader_may_return_as_soon_as_the_last_eligible_replica_registe
     assert judge(parse_history(text))[:2] == (None, {})
 
 
+def test_as_in_kafka_an_eligible_replica_waits_for_an_isr_member_that_has_not_reported_its_directory():
+    text = "replicas=3 elr=1: delay 11, stop 11, wipe 11, stop 12, stop 13, start 13, wait 12"
+    assert judge(parse_history(text))[:2] == (None, {})
+
+
 WITNESSES = {
     "election-always-unclean": "replicas=2: stop 12, stop 11, start 12",
     "election-of-last-leader-first": "replicas=2 elr=1: stop 12, power_off 11, fence 11, start 11",

@@ -225,7 +225,7 @@ class Referee:
         metadata = world.versions[-1]
         row = self.row
         if row.leader == NO_LEADER:
-            if self._available(row, self._last_in_sync()):
+            if self._available(row, row.isr or self._last_in_sync()):
                 raise ViolationError("a partition is offline although a replica may lead")
             return
         fault = world.brokers[row.leader].fault
