@@ -25,10 +25,10 @@ class FaultyBroker:
     def __init__(self, broker: BrokerProcess, machine: Machine) -> None:
         self._machine = machine
         self._port = broker.port
-        self._disk = HangingDisk(broker)
+        broker.log_dirs = 2
+        self._disk = HangingDisk.of_broker(broker)
         launch_with(broker, *machine.enter)
         broker.host = machine.host
-        broker.log_dirs = 2
         metadata, self._data = broker.data
         broker.more = {**broker.more, "metadata.log.dir": str(metadata), "log.dirs": str(self._data)}
 

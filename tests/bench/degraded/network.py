@@ -1,6 +1,6 @@
-"""A private network in which each broker has its own address and firewall.
+"""A private network in which each server has its own address and firewall.
 
-`run_isolated` starts a process in a new network namespace, which holds a bridge, the controllers and the clients. Each
+`run_isolated` starts a process in a new network namespace, which holds a bridge and all other processes. Each
 `Machine` is another namespace that is connected to the bridge. No namespace has a name or a link to the outside, so the
 kernel removes everything when the processes end, however they end.
 """
@@ -26,8 +26,8 @@ _CLONE_NEWNET = 0x40000000
 
 
 def missing_requirement() -> str | None:
-    """Why this computer cannot run the benchmark, or None if it can."""
-    if missing := [one for one in ("unshare", "nsenter", "ip", "nft", "cc", "javac") if not shutil.which(one)]:
+    """Why this computer cannot run real brokers in namespaces, or None if it can."""
+    if missing := [one for one in ("unshare", "nsenter", "ip", "nft", "cc", "java", "javac") if not shutil.which(one)]:
         packages = "util-linux iproute2 nftables gcc libc6-dev default-jdk-headless"
         return f"programs are missing: {', '.join(missing)} (Debian: apt-get install {packages})"
     if subprocess.run(["unshare", "--net", "true"], check=False, capture_output=True).returncode:
@@ -47,6 +47,7 @@ def run_isolated(work: Callable[..., Awaitable[None]], *arguments: object) -> bo
 
 
 def _isolate_and_run(work: Callable[..., Awaitable[None]], *arguments: object) -> None:
+    signal.signal(signal.SIGINT, lambda *_: None)  # After Ctrl-C, the parent kills this process.
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0) or libc.unshare(_CLONE_NEWNET):
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
@@ -61,22 +62,23 @@ def _isolate_and_run(work: Callable[..., Awaitable[None]], *arguments: object) -
 
 @attrs.frozen
 class Machine:
-    """The network namespace of one broker."""
+    """The network namespace of one server."""
 
     host: str
     enter: tuple[str, ...]
     """The words that run a command in the namespace."""
 
-    def drop(self, incoming: str, outgoing: str) -> None:
+    def drop(self, incoming: str, outgoing: str | None, table: str = "faults") -> None:
         """Silently drop the packets that match these expressions of nftables, also on open connections."""
-        rules = ["add table ip faults"]
+        rules = [f"add table ip {table}"]
         for hook, match in {"input": incoming, "output": outgoing}.items():
-            rules.append(f"add chain ip faults {hook} {{ type filter hook {hook} priority 0; }}")
-            rules.append(f"add rule ip faults {hook} {match} drop")
+            if match:
+                rules.append(f"add chain ip {table} {hook} {{ type filter hook {hook} priority 0; }}")
+                rules.append(f"add rule ip {table} {hook} {match} drop")
         subprocess.run([*self.enter, "nft", "; ".join(rules)], check=True)
 
-    def heal(self) -> None:
-        subprocess.run([*self.enter, "nft", "add table ip faults; delete table ip faults"], check=True)
+    def heal(self, table: str = "faults") -> None:
+        subprocess.run([*self.enter, "nft", f"add table ip {table}; delete table ip {table}"], check=True)
 
 
 @contextmanager

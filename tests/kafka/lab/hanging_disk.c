@@ -1,7 +1,8 @@
 /* A library for LD_PRELOAD that makes writes and syncs hang, as a failing disk does. See hanging_disk.py.
  *
  * $HANGING_DIRECTORIES names a file that lists directories, one in each line. A call on a file below one of them waits
- * for as long as the directory is listed, and then proceeds normally.
+ * for as long as the directory is listed, and then proceeds normally. Each line starts with a letter: "w" blocks
+ * writes and syncs, and "s" only syncs, as while the page cache has room.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -16,18 +17,19 @@
 
 #define POLL_US 100000
 
-static bool is_hanging(int descriptor) {
+static bool is_hanging(int descriptor, bool is_sync) {
     const char *list_path = getenv("HANGING_DIRECTORIES");
     FILE *list = list_path ? fopen(list_path, "re") : NULL;
     if (!list) return false;
 
-    char link[32], path[PATH_MAX] = "", directory[PATH_MAX];
+    char link[32], path[PATH_MAX] = "", line[PATH_MAX];
     bool is_listed = false;
     snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
     if (readlink(link, path, sizeof path - 1) > 0) {
-        while (!is_listed && fgets(directory, sizeof directory, list)) {
+        while (!is_listed && fgets(line, sizeof line, list)) {
+            const char *directory = line + 1;
             size_t length = strcspn(directory, "\n");
-            is_listed = strncmp(path, directory, length) == 0 && path[length] == '/';
+            is_listed = (is_sync || line[0] == 'w') && strncmp(path, directory, length) == 0 && path[length] == '/';
         }
     }
     fclose(list);
@@ -39,7 +41,8 @@ static bool is_hanging(int descriptor) {
         static type(*original) parameters;                  \
         int saved_errno = errno;                            \
         if (!original) original = dlsym(RTLD_NEXT, #name);  \
-        while (is_hanging(fd)) usleep(POLL_US);             \
+        bool is_sync = strstr(#name, "sync");               \
+        while (is_hanging(fd, is_sync)) usleep(POLL_US);    \
         errno = saved_errno;                                \
         return original arguments;                          \
     }

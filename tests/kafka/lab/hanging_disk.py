@@ -1,9 +1,12 @@
-"""Makes the disk writes of a real broker hang, with a preloaded library. Needs Linux and a C compiler, but not root."""
+"""Makes the disk writes of a real server hang, with a preloaded library. Needs Linux and a C compiler, but not root."""
 
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
+from typing import Self
 
 import pytest
 
@@ -17,21 +20,49 @@ def skip_unless_disks_can_hang() -> None:
 
 
 class HangingDisk:
-    """The disks of one broker. Create this before the broker starts; the disks work until `hang` is called."""
+    """The disks of a server whose command starts with `launcher`. They work until `hang` is called."""
 
-    def __init__(self, broker: BrokerProcess) -> None:
-        self._broker = broker
-        self._list = broker.directory / f"broker{broker.id}.hanging"
-        library = broker.directory / "hanging_disk.so"
+    def __init__(self, list_path: Path, directories: Sequence[Path]) -> None:
+        self._list = list_path
+        self._directories = directories
+        self._lines: list[str] = []
+        library = list_path.with_name("hanging_disk.so")
         if not library.exists():
             source = Path(__file__).with_suffix(".c")
             subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
-        launch_with(broker, "env", f"LD_PRELOAD={library}", f"HANGING_DIRECTORIES={self._list}")
+        self.launcher = (shutil.which("env"), f"LD_PRELOAD={library}", f"HANGING_DIRECTORIES={list_path}")
 
-    def hang(self, *directories: Path) -> None:
-        """Block all writes and syncs below these directories, by default below all of the broker's log directories."""
-        self._list.write_text("".join(f"{one.resolve()}\n" for one in directories or self._broker.data))
+    @classmethod
+    def of_broker(cls, broker: BrokerProcess) -> Self:
+        """Call this before the broker starts, once it has all its log directories."""
+        disk = cls(broker.directory / f"broker{broker.id}.hanging", broker.data)
+        launch_with(broker, *disk.launcher)
+        return disk
+
+    def hang(self, *directories: Path, only_syncs: bool = False) -> None:
+        """Block the writes and syncs below these directories, by default below all of the server's."""
+        calls = "s" if only_syncs else "w"
+        self._lines.append("".join(f"{calls}{one.resolve()}\n" for one in directories or self._directories))
+        self._publish()
 
     def heal(self) -> None:
         """Let the blocked calls proceed."""
-        self._list.unlink(missing_ok=True)
+        self._lines.clear()
+        self._publish()
+
+    @contextmanager
+    def hanging(self, *directories: Path, only_syncs: bool = False) -> Iterator[None]:
+        """A hang that can overlap with others."""
+        self.hang(*directories, only_syncs=only_syncs)
+        own = self._lines[-1]
+        yield
+        self._lines.remove(own)
+        self._publish()
+
+    def _publish(self) -> None:
+        if self._lines:
+            new = self._list.with_suffix(".new")
+            new.write_text("".join(self._lines))
+            new.replace(self._list)
+        else:
+            self._list.unlink(missing_ok=True)

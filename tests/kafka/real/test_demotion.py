@@ -76,7 +76,7 @@ def test_a_demotion_survives_a_restore_from_a_brokers_snapshot_and_log(kafka_too
     with running_cluster([NEWEST] * 2, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
         broker = cluster.broker(12)
         broker.more = {**broker.more, "metadata.log.max.snapshot.interval.ms": "1000"}
-        disk = HangingDisk(cluster.broker(11))
+        disk = HangingDisk.of_broker(cluster.broker(11))
         cluster.start(11, 12)
         records = Records(cluster)
         cluster.ask("TOPIC CREATE orders assignment=[[11,12]]")

@@ -50,7 +50,7 @@ class Stage:
             broker.more["listener.security.protocol.map"] += ",PROXIED:SASL_PLAINTEXT"
             jaas = "listener.name.{}.scram-sha-512.sasl.jaas.config".format
             broker.more[jaas("proxied")] = broker.more[jaas("clients")]
-        self.disk = HangingDisk(cluster.broker(12))
+        self.disk = HangingDisk.of_broker(cluster.broker(12))
         cluster.start(*BROKERS)
         self.admin = User("admin", ("--bootstrap-server", cluster.bootstrap), certs, cluster.tools())
         self.login = login_of("admin", certs)

@@ -1,0 +1,128 @@
+"""Checks that the cluster served during the faults as far as the manual promises, and healed afterwards. Pure.
+
+Every outage counts towards the figure. An outage is also a violation if it lasts through OUTAGE_MAX_S in which the
+cluster could have ended it: no new fault began, the quorum worked, and at most one broker had faults, all of which the
+controller can notice.
+"""
+
+import itertools
+from collections.abc import Iterator
+
+from tests.faults.history import ACKS_1, PARTITIONS, TOPIC, Event, History, Metadata
+from tests.faults.schedule import BROKERS, CLIENTS, CONTROLLERS, OPERATIONS, Kind
+
+GAP_S = 2.0
+"""A shorter time between two acknowledgements is no outage."""
+OUTAGE_MAX_S = 45.0
+SESSION_S = 9.0
+RECOVERY_S = 15.0
+"""A broker counts as healthy this long after its fault, when its session and its attempts to connect have timed out."""
+
+Span = tuple[float, float]
+
+
+def outages(history: History, partition: int) -> list[Span]:
+    """The times in which the partition acknowledged no record with acks=all."""
+    times = (one.at for one in history.answers.writes if one.partition == partition and one.producer != ACKS_1)
+    edges = [history.start, *sorted(at for at in times if history.start < at < history.end), history.end]
+    return [(start, end) for start, end in itertools.pairwise(edges) if end - start >= GAP_S]
+
+
+def seconds_without_writes(history: History) -> float:
+    return sum(end - start for partition in PARTITIONS for start, end in outages(history, partition))
+
+
+def violations(history: History) -> Iterator[str]:
+    metadata = history.metadata
+    for verb, moments in {"fenced": metadata.fencings, "demoted": metadata.demotions}.items():
+        for at, broker in moments:
+            if _is_healthy(history, broker, at) and _quorum_works(history, (at - SESSION_S, at)):
+                yield f"the healthy broker {broker} was {verb} at {at - history.start:.0f} s"
+    for partition in PARTITIONS:
+        for outage in outages(history, partition):
+            if any(_could_serve(history, partition, span) for span in _calm_spans(history, outage)):
+                start, end = (at - history.start for at in outage)
+                yield f"{TOPIC}:{partition} took no writes from {start:.0f} s to {end:.0f} s, although it could have"
+
+
+def fencings_without_quorum(history: History) -> int:
+    """How often a healthy broker was fenced when it had no working quorum to send heartbeats to."""
+    return sum(
+        _is_healthy(history, broker, at) and not _quorum_works(history, (at - SESSION_S, at))
+        for at, broker in history.metadata.fencings
+    )
+
+
+def unhealed(metadata: Metadata) -> Iterator[str]:
+    yield from (f"broker {one} is fenced" for one in sorted(metadata.fenced))
+    yield from (f"broker {one} is demoted" for one in sorted(metadata.demoted))
+    for name, (*_, state) in metadata.partitions.items():
+        if set(state.isr) != set(state.replicas):
+            yield f"{name} has the replicas {state.replicas}, but the ISR {state.isr}"
+        elif state.is_moving:
+            yield f"{name} is still being reassigned"
+        elif state.leader != state.replicas[0]:
+            yield f"{name} is not led by its preferred replica"
+
+
+def _faults(history: History, servers: tuple[int, ...], span: Span) -> list[Event]:
+    """The faults of these servers. A voter that is removed is as useless to the quorum as one that is down."""
+    events = (one for one in history.events if one.server in servers and one.overlaps(*span))
+    return [one for one in events if one.kind not in OPERATIONS or one.kind is Kind.REMOVE_VOTER]
+
+
+def _is_healthy(history: History, broker: int, at: float) -> bool:
+    return not _faults(history, (broker,), (at - RECOVERY_S, at))
+
+
+def _quorum_works(history: History, span: Span) -> bool:
+    """Whether two controllers had no fault at any moment, and the brokers' links to the active one were whole."""
+    faults = _faults(history, CONTROLLERS, span)
+    for one, other in itertools.combinations(faults, 2):
+        if one.server != other.server and one.overlaps(other.start, other.end):
+            return False
+    return not any(_hides_active_controller(history, fault, span) for fault in faults)
+
+
+def _hides_active_controller(history: History, fault: Event, span: Span) -> bool:
+    """A controller that only the brokers cannot reach stays active, because its peers see nothing wrong."""
+    is_only_for_brokers = bool(fault.peers) and set(fault.peers) <= set(BROKERS)
+    return is_only_for_brokers and history.metadata.active_at(min(fault.end, span[1])) == fault.server
+
+
+def _calm_spans(history: History, outage: Span) -> Iterator[Span]:
+    """The parts of an outage that last OUTAGE_MAX_S, and in which no step begins and no broker returns."""
+    returns = [one.end for one in _faults(history, BROKERS, outage)]
+    disturbances = [*(one.start for one in history.events), *returns]
+    for start in (outage[0], *disturbances, *(one.end for one in history.events)):
+        end = start + OUTAGE_MAX_S
+        if outage[0] <= start and end <= outage[1] and not any(start < at < end for at in disturbances):
+            yield start, end
+
+
+def _could_serve(history: History, partition: int, span: Span) -> bool:
+    faults = _faults(history, BROKERS, span)
+    faulty = {one.server for one in faults}
+    if len(faulty) > 1 or not _quorum_works(history, span):
+        return False
+    if any(_shows_no_sign(one, history.options.dropped) for one in faults):
+        return False
+    if not faults:
+        return True
+    # Failures of the other brokers may have left the faulty one as the only replica that is sure to have all records.
+    state = history.metadata.state_at(partition, span[1])
+    since = min(one.start for one in faults) - RECOVERY_S
+    others = tuple(set(state.replicas) - faulty)
+    return bool({*state.isr, *state.elr} - faulty) or not _faults(history, others, (since, span[0]))
+
+
+def _shows_no_sign(fault: Event, acts_on_dropped: bool) -> bool:
+    """Whether a fault stops a leader's writes, while its heartbeats, its fetches and the probes go on."""
+    peers = set(fault.peers)
+    if fault.kind in (Kind.HANG_DATA_DISK, Kind.HANG_SYNCS):
+        return not acts_on_dropped
+    if fault.kind is Kind.DELAY or not peers.isdisjoint(CONTROLLERS):
+        return False
+    if CLIENTS in peers:
+        return True
+    return len(peers) > 1 and (fault.kind is Kind.BLOCK_PORT or not acts_on_dropped)

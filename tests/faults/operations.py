@@ -1,0 +1,85 @@
+"""What an operator does during the faults. A command may be refused, but what has begun must be possible to undo."""
+
+import itertools
+
+import trio
+
+from tests.faults.clients import Clients
+from tests.faults.cluster import Cluster, Program
+from tests.faults.history import PARTITIONS, TOPIC
+from tests.faults.injection import Injector
+from tests.faults.schedule import BROKERS, Kind
+from tests.support.releases import run_release
+from yakt.errors import YaktError
+
+
+class Operator:
+    def __init__(self, cluster: Cluster, clients: Clients, injector: Injector) -> None:
+        self._cluster = cluster
+        self._clients = clients
+        self._injector = injector
+        self._rolls = itertools.count(1)
+        self._one_roll = trio.Lock()
+
+    async def operate(self, kind: Kind, server: int, seconds: float) -> None:
+        with self._injector.recorded(kind, server) as event:
+            match kind:
+                case Kind.REASSIGN:
+                    event.refusal = await self._reassign(server)
+                case Kind.HAND_OVER:
+                    event.refusal = await self._try(f"QUORUM TRANSFER to={server}")
+                case Kind.SNAPSHOT:
+                    event.refusal = await self._try("SNAPSHOT CREATE", server)
+                case Kind.REMOVE_VOTER:
+                    event.refusal = await self._try(f"QUORUM REMOVE id={server}")
+                    await self._undo(f"QUORUM ENSURE id={server}", seconds)
+                case Kind.DEMOTE:
+                    event.refusal = await self._try(f"BROKER DEMOTE {server}")
+                    await self._undo(f"BROKER PROMOTE {server}", seconds)
+                case Kind.ROLL:
+                    async with self._one_roll:
+                        event.refusal = await self._roll(server, seconds)
+
+    async def _try(self, line: str, node: int | None = None) -> str:
+        try:
+            await self._cluster.ask(line, node or self._cluster.metadata().leaders[-1][1])
+        except YaktError as error:
+            return str(error)
+        return ""
+
+    async def _undo(self, line: str, after_s: float) -> None:
+        await trio.sleep(after_s)
+        while await self._try(line):  # noqa: ASYNC110 (an operator repeats the command)
+            await trio.sleep(2)
+
+    async def _reassign(self, broker: int) -> str:
+        """Move one partition off the broker, and one onto it, so that it keeps its share of the replicas."""
+        partitions = self._cluster.metadata().partitions
+        replicas = {one: partitions[f"{TOPIC}:{one}"][-1].replicas[:3] for one in PARTITIONS}
+        with_it = [one for one in PARTITIONS if broker in replicas[one]]
+        without = [one for one in PARTITIONS if broker not in replicas[one]]
+        moves = {one: [other for other in BROKERS if other != broker] for one in with_it[:1]}
+        moves |= {one: [broker, *replicas[one][:2]] for one in without[-1:]}
+        return "".join([await self._clients.reassign(*move) for move in moves.items()])
+
+    async def _roll(self, server: int, seconds: float) -> str:
+        """Roll this server and the active controller. The restart command only prints what is to be restarted."""
+        cluster = self._cluster
+        number = next(self._rolls)
+        servers = ",".join(map(str, {server, cluster.metadata().leaders[-1][1]}))
+        words = run_release(cluster.sources, "roll", str(cluster.directory / f"{number}.roll"), "--only", servers)
+        words += ["--bootstrap-server", cluster.bootstrap, "--command-config", str(self._clients.properties)]
+        words += ["--canary", "3", "--", "echo", "please restart {id}"]
+        async with trio.open_nursery() as restarts:
+
+            def on_line(line: str) -> None:
+                if line.startswith("please restart "):
+                    restarts.start_soon(self._injector.inject, Kind.RESTART, int(line.split()[-1]), 1)
+
+            roll = Program(**cluster.identity("roll", number) | {"report": str}, words=words, on_line=on_line)
+            roll.start(cluster.nursery)
+            with trio.move_on_after(seconds):
+                await roll.wait_until("down")
+            if roll.state != "down":
+                await roll.kill()
+        return roll.last_log_lines()[-1].strip() if roll.process.returncode else ""
