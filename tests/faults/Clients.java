@@ -65,13 +65,13 @@ public class Clients {
 
     /** Aborts every third transaction. After an error, a new producer takes over, as in a restarted application. */
     static void transact() throws InterruptedException {
-        for (int number = 0; ; Thread.sleep(500)) {
+        for (int number = 0; ; Thread.sleep(1000)) {
             var producer = new KafkaProducer<>(
                 settings(Map.of("transactional.id", "ledger")), new StringSerializer(), new StringSerializer());
             String outcome = null;
             try {
                 producer.initTransactions();
-                for (; ; Thread.sleep(500)) {
+                for (; ; Thread.sleep(1000)) {
                     String value = Integer.toString(++number);
                     outcome = "aborted";  // A transaction whose commit was never asked for must not be read.
                     producer.beginTransaction();

@@ -17,7 +17,7 @@ from tests.faults.history import ACKS_1, JAVA, LEDGER, LEDGER_PARTITIONS, LIBRDK
 from tests.faults.schedule import BROKERS
 from tests.support.polling import until
 
-INTERVAL_MS = 250
+INTERVAL_MS = 500
 _PRODUCERS = Path(crashes.__file__).parent
 _DUTIES = (
     *(f"{producer} writes to {TOPIC}:{one}" for producer in (JAVA, LIBRDKAFKA, ACKS_1) for one in PARTITIONS),

@@ -1,0 +1,55 @@
+"""The history of 200 s in a healthy cluster, which the tests of the checks then spoil."""
+
+from tests.faults.history import (
+    ACKS_1,
+    JAVA,
+    LEDGER,
+    LEDGER_PARTITIONS,
+    LIBRDKAFKA,
+    PARTITIONS,
+    TOPIC,
+    Answers,
+    Event,
+    History,
+    Metadata,
+    Options,
+    PartitionState,
+    Write,
+)
+from tests.faults.schedule import GROUPS, parse_steps
+
+IN_SYNC = PartitionState(0, 11, (11, 12, 13), (11, 12, 13))
+
+
+def example(steps="", *, outage=(0, 0), dropped=False):
+    """`steps` are separated by semicolons. Controller 1 is active, and the outage is that of partition 0."""
+    writes = [
+        Write(partition, f"{producer}-{second * 1000}", second)
+        for second in range(200)
+        for producer in (JAVA, LIBRDKAFKA, ACKS_1)
+        for partition in PARTITIONS
+        if partition or producer == ACKS_1 or not outage[0] < second < outage[1]
+    ]
+    transactions = {"1": "committed", "2": "committed", "3": "aborted", "4": "unknown"}
+    ledger = [(partition, number) for number in "12" for partition in LEDGER_PARTITIONS]
+    changes = ["create a", "retention 1", "delete a"]
+    return History(
+        Options("4.4.0", dropped=dropped),
+        end=200,
+        events=events(steps),
+        answers=Answers(writes, transactions, changes),
+        consumed=set(ledger),
+        records={TOPIC: [(one.partition, one.value) for one in writes], LEDGER: ledger},
+        metadata=Metadata(
+            leaders=[(0, 1)], changes=list(changes), partitions={f"{TOPIC}:{one}": [IN_SYNC] for one in PARTITIONS}
+        ),
+    )
+
+
+def events(steps):
+    found = []
+    for step in parse_steps(steps.replace(";", "\n")) if steps else ():
+        peers = [int(step.peer)] if step.peer.isdigit() else GROUPS.get(step.peer, ())
+        server = int(step.target)
+        found.append(Event(step.kind, server, step.start, step.end, tuple(one for one in peers if one != server)))
+    return found
