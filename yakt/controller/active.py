@@ -452,6 +452,7 @@ class ActiveController:
 
     def note_fetch(self, broker_id: int, now: Instant) -> None:
         """An observer with this id has asked for the log or a snapshot. If it is a broker, it is not stalled."""
+        self.sessions.note_fetch(broker_id, now)
         self._demoter.detector.note_fetch(broker_id, now)
 
     def register_controllers(self, controllers: Iterable[RegisterControllerRecord], now: Instant, now_ms: int) -> None:

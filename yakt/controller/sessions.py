@@ -46,7 +46,7 @@ class BrokerSession:
     origin: Origin | None = None
     """Who sent the last heartbeat."""
     overdue_at: float = math.inf
-    """When the session would have ended, if a handover had not postponed the fencing. A heartbeat resets it."""
+    """When the session would have ended, if `extend` had not postponed the fencing. A heartbeat resets it."""
 
     @property
     def heartbeat_at(self) -> float:
@@ -125,7 +125,7 @@ class BrokerSessions:
         return max(0.0, session.ends_at + self._missed_s + self._missed_since_check_s(now) - now)
 
     def reserved_s(self, broker_id: int, epoch: int, now: Instant) -> float:
-        """Seconds for which no other process may register with this id. Time added for a handover does not count."""
+        """Seconds for which no other process may register with this id. Time added by `extend` does not count."""
         session = self.get(broker_id, epoch)
         if session is None:
             return 0.0
@@ -161,6 +161,16 @@ class BrokerSessions:
         if session is not None and epoch in (None, session.epoch):
             session.ends_at = now - self._missed_s + session.length_s
             session.overdue_at = math.inf
+
+    def note_fetch(self, broker_id: int, now: Instant) -> None:
+        """A fetch stands in for the first heartbeat to this leader, but only within the first session.
+
+        If the old leader is silent, a broker's fetch times out there and finds the new one. Its heartbeats have a
+        connection of their own, on which two more timeouts and intervals can pass. Together that exceeds a session.
+        """
+        session = self._sessions.get(broker_id)
+        if session is not None and session.origin is None and self.reserved_s(broker_id, session.epoch, now):
+            self.extend([session], self.clock(now))
 
     def end(self, broker_id: int) -> None:
         """Forget the session: the broker was fenced, or shut down, or is gone."""
