@@ -46,7 +46,7 @@ def violations(history: History) -> Iterator[str]:
 
 
 def fencings_without_quorum(history: History) -> int:
-    """How often a healthy broker was fenced when it had no working quorum to send heartbeats to."""
+    """How often a healthy broker was fenced while two controllers had faults."""
     return sum(
         _is_healthy(history, broker, at) and not _quorum_works(history, (at - SESSION_S, at))
         for at, broker in history.metadata.fencings
@@ -72,22 +72,16 @@ def _faults(history: History, servers: tuple[int, ...], span: Span) -> list[Even
 
 
 def _is_healthy(history: History, broker: int, at: float) -> bool:
-    return not _faults(history, (broker,), (at - RECOVERY_S, at))
+    """A controller that has lost all brokers is at fault, but a single link may as well be broken at the broker."""
+    span = (at - RECOVERY_S, at)
+    links = [one for one in _faults(history, CONTROLLERS, span) if one.peers == (broker,)]
+    return not links and not _faults(history, (broker,), span)
 
 
 def _quorum_works(history: History, span: Span) -> bool:
-    """Whether two controllers had no fault at any moment, and the brokers' links to the active one were whole."""
-    faults = _faults(history, CONTROLLERS, span)
-    for one, other in itertools.combinations(faults, 2):
-        if one.server != other.server and one.overlaps(other.start, other.end):
-            return False
-    return not any(_hides_active_controller(history, fault, span) for fault in faults)
-
-
-def _hides_active_controller(history: History, fault: Event, span: Span) -> bool:
-    """A controller that only the brokers cannot reach stays active, because its peers see nothing wrong."""
-    is_only_for_brokers = bool(fault.peers) and set(fault.peers) <= set(BROKERS)
-    return is_only_for_brokers and history.metadata.active_at(min(fault.end, span[1])) == fault.server
+    """Whether at most one controller had a fault at each moment."""
+    pairs = itertools.combinations(_faults(history, CONTROLLERS, span), 2)
+    return not any(one.server != other.server and one.overlaps(other.start, other.end) for one, other in pairs)
 
 
 def _calm_spans(history: History, outage: Span) -> Iterator[Span]:

@@ -84,9 +84,6 @@ class Metadata(Struct):
     demoted: set[int] = field(default_factory=set)
     features: dict[str, int] = field(default_factory=dict)
 
-    def active_at(self, moment: float) -> int:
-        return [leader for since, leader in self.leaders if since <= moment][-1]
-
     def state_at(self, partition: int, moment: float) -> PartitionState:
         return [state for state in self.partitions[f"{TOPIC}:{partition}"] if state.since <= moment][-1]
 
@@ -113,5 +110,7 @@ class History(Struct):
     records: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     """By topic, the partition and value of the committed records that were read at the end, in log order."""
     metadata: Metadata = field(default_factory=Metadata)
+    skipped_markers: int = 0
+    """How often a broker logged that it left out the end of a transaction in a partition."""
     problems: list[str] = field(default_factory=list)
     """What needs no judgement, such as a traceback or an ISR that never filled."""

@@ -36,11 +36,12 @@ def format_report(title: str, history: History) -> str:
         "operations": _tally(f"{one.kind} failed" if one.refusal else one.kind for one in operations),
         "failovers": sum(at > history.start for at, _ in metadata.leaders),
         "automatic demotions": len(metadata.demotions),
-        "healthy brokers fenced while they could reach no quorum": availability.fencings_without_quorum(history),
+        "healthy brokers fenced while two controllers had faults": availability.fencings_without_quorum(history),
         "records with acks=all": f"{len(answers.writes) - with_acks_1:,}",
         "doubled by librdkafka": len(safety.doubled(history, LIBRDKAFKA)),
         "lost with acks=1": f"{len(safety.lost(history, ACKS_1)):,} of {with_acks_1:,}",
         "transactions": _tally(answers.transactions.values()),
+        "transaction markers that brokers left out (KAFKA-20734)": history.skipped_markers,
         "metadata changes": len(answers.changes),
         "seconds without writes, summed over the partitions": f"{availability.seconds_without_writes(history):,.0f}",
     }

@@ -14,20 +14,21 @@ import trio
 from confluent_kafka import KafkaException
 
 from tests.bench.crashes.cluster import say
-from tests.faults.availability import unhealed
+from tests.faults.availability import SESSION_S, unhealed
 from tests.faults.clients import Clients
 from tests.faults.cluster import Cluster
 from tests.faults.history import LEDGER, PARTITIONS, TOPIC, History, Options
 from tests.faults.injection import Injector
 from tests.faults.operations import Operator
 from tests.faults.report import describe_event
-from tests.faults.schedule import CONTROLLERS, GROUPS, OPERATIONS, ROLES, Step
+from tests.faults.schedule import BROKERS, CONTROLLERS, GROUPS, OPERATIONS, ROLES, Step
 from tests.kafka.lab import checks
 from tests.kafka.lab.load import read_all
 from yakt.errors import YaktError
 from yakt.lab.dev import processes
 
 HEALING_S = 150
+_SKIPPED_MARKER = "these partitions are likely deleted already and hence can be skipped"
 HISTORY_FILE = "history.json"
 
 
@@ -49,6 +50,9 @@ async def run(directory: Path, options: Options, steps: Sequence[Step]) -> None:
             finally:
                 processes.kill_all([*clients.processes, *cluster.servers.values()])
     history.problems += _errors_in_logs(directory)
+    history.skipped_markers = sum(
+        path.read_text(errors="replace").count(_SKIPPED_MARKER) for path in directory.glob("broker*.log")
+    )
     history.problems += _diverged_logs(cluster, history)
     (directory / HISTORY_FILE).write_bytes(msgspec.json.encode(history))
 
@@ -82,11 +86,13 @@ def _servers(name: str, cluster: Cluster) -> Sequence[int]:
 
 
 async def _heal(cluster: Cluster, clients: Clients, history: History) -> None:
-    """Nobody intervenes here. Afterwards, the answers in the history are older than all high watermarks."""
+    """Wait until nothing is left of the faults, and then until all that was acknowledged by then can be read."""
     faults_ended = time.time()
 
     async def left_to_heal() -> list[str]:
-        return [*unhealed(cluster.metadata()), *clients.stuck_since(faults_ended)] or await _health_reasons(cluster)
+        return [*unhealed(cluster.metadata()), *clients.stuck_since(faults_ended)] or await _health_reasons(
+            cluster, history
+        )
 
     async def left_to_finish() -> list[str]:
         return clients.stuck_since(history.end)
@@ -107,11 +113,21 @@ async def _wait_until_empty(look: Callable[[], Awaitable[list[str]]]) -> list[st
     return left
 
 
-async def _health_reasons(cluster: Cluster) -> list[str]:
+async def _health_reasons(cluster: Cluster, history: History) -> list[str]:
+    """If brokers could not reach a voter, only its next leadership can show that they can again.
+
+    HEALTH advises a handover for that. The test follows this one piece of advice, if the suspicion was justified.
+    """
+    hidden = {one.server for one in history.events if set(BROKERS) <= set(one.peers)}
+    advice = [f"QUORUM TRANSFER to={one}" for one in hidden]
     reasons = []
     for node in () if cluster.options.kafka else CONTROLLERS:
         try:
             health = await cluster.ask("HEALTH", node)
+            if line := next((line for line in advice if line in str(health["reasons"])), None):
+                say(f"HEALTH advises {line}")
+                await cluster.ask(line)
+                await trio.sleep(SESSION_S)
         except YaktError as error:
             reasons.append(f"HEALTH fails at node {node}: {error}")
         else:

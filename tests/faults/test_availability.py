@@ -14,7 +14,7 @@ from tests.faults.history import Metadata
         "",
         "80 60 hang-syncs 1",
         "80 60 cut 1 all",
-        "80 60 block-port 2 brokers",
+        "80 60 block-port 1 brokers",
         "80 15 kill 1; 96 9 kill 2",
         "90 20 kill 12; 90 20 demote 11",
         "20 60 pause 11",
@@ -34,7 +34,7 @@ def test_a_healthy_broker_must_not_be_fenced_or_demoted_while_the_quorum_works(s
         ("88 8 cut 11 controllers", 0),
         ("80 19 kill 1; 85 30 pause 2", 1),
         ("80 19 kill 1; 75 30 remove-voter 2", 1),
-        ("80 60 block-port 1 brokers", 1),
+        ("80 60 cut 1 11", 0),
     ],
 )
 def test_a_broker_may_be_fenced_if_its_heartbeats_cannot_arrive(steps, counted):
