@@ -164,8 +164,11 @@ def parse_properties_text(text: str) -> dict[str, str]:
         line = raw.lstrip(" \t\f")
         if not line or line[0] in "#!":
             continue
+        parts = []
         while _is_continued(line):
-            line = line[:-1] + next(lines, "").lstrip(" \t\f")
+            parts.append(line[:-1])
+            line = next(lines, "").lstrip(" \t\f")
+        line = "".join(parts) + line
         key_end = _key_end(line)
         rest = line[key_end:].lstrip(" \t\f")
         if rest[:1] in ("=", ":"):
@@ -206,7 +209,7 @@ def _unescape(text: str) -> str:
         if escape == "u":
             digits = text[at : at + 4]
             if not re.fullmatch(r"[0-9A-Fa-f]{4}", digits):
-                raise CodecError(f"\\u needs four hexadecimal digits, not {digits!r}")
+                raise CodecError("\\u needs four hexadecimal digits")  # what follows may be part of a password
             out.append(chr(int(digits, 16)))
             at += 4
         else:
