@@ -136,6 +136,8 @@ def test_a_harmless_empty_value_gets_only_a_warning(typed, capsys):
         ("a.b by=me #c.d 'is' to validate", "a.b by=me"),
         ("a.b #c.d e.f", "a.b"),
         ("a.b # --dry-run", "a.b check=true"),
+        ("a.b # --override-policy", "a.b"),
+        ("a.b --override-policy # agreed", "a.b override-policy=true"),
         ("# a.b", ""),
         ('a.b "#c"', 'a.b "#c"'),
     ],

@@ -105,13 +105,13 @@ def refuse_mistaken_option(line: str) -> tuple[str, RefusedError] | None:
 def _without_comment(spec: CommandSpec, items: list[str], warn: Callable[[str], None]) -> list[str]:
     """Drop the words from a `#` on, which CONFIG DELETE would take as keys. A single key may have any name.
 
-    Options stay, because `# --dry-run` has always made the line a dry run, and must not become a real deletion.
+    Options stay, because `# --dry-run` has always made the line a dry run. But a comment overrides no policy.
     """
     start = next((place for place, item in enumerate(items) if item.startswith("#")), None)
     if start is None or sum(not KEYED.match(item) for item in items) <= len(spec.arguments):
         return items
-    warn("the words from # on are ignored, except for options: give a comment a line of its own")
-    return items[:start] + [item for item in items[start:] if KEYED.match(item)]
+    warn("the words from # on are ignored, except for options such as --dry-run: give a comment a line of its own")
+    return items[:start] + [one for one in items[start:] if KEYED.match(one) and not one.startswith("override-policy=")]
 
 
 def _refuse_dry_run_among_configs(spec: CommandSpec, items: Sequence[str]) -> None:
