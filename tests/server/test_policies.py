@@ -7,10 +7,14 @@ import attrs
 import pytest
 
 from tests.controller.cluster import SETTINGS, Cluster
+from tests.kafka.harness import running_server
 from tests.node.cluster import parse
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
 from tests.support.policies import policies_of
 from yakt.image.access import AccessRules
+from yakt.kafka import apis
+from yakt.kafka.authorization import Authorizer
+from yakt.kafka.messages import configs as wire
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, with_policies
 from yakt.metadata import request
@@ -44,6 +48,24 @@ def test_a_refused_default_names_the_topic_only_to_users_who_may_see_it(user, is
         pass
     refusal = AccessRules(frozenset()).shown(cluster.image, sent, outcome.result)
     assert ("payments.a" in refusal.message, "topic" in refusal.details) == (is_named, is_named)
+
+
+@pytest.mark.parametrize(("user", "is_named"), [("admin", True), ("ann", False)])
+async def test_a_brokers_client_learns_no_hidden_topic_even_if_logins_are_optional(autojump_clock, user, is_named):
+    async with running_server(topic_policies=policies_of()) as server:
+        server.authorizer = Authorizer(AccessRules(frozenset({"User:admin"})))
+        for line in (
+            "BROKER REGISTER 1 host=h port=1 session=3600000",
+            "BROKER HEARTBEAT 1",
+            "TOPIC CREATE payments.a override-policy=true",
+            "ACL ADD cluster/ principal=User:ann operation=ALTER_CONFIGS",
+        ):
+            await server.service.submit(parse(line))
+        change = wire.IncrementalAlterConfig("log.retention.ms", 0, "1")
+        client = await server.connect(principal="User:admin")
+        body = wire.IncrementalAlterConfigsRequest((wire.IncrementalAlterConfigsResource(4, "", (change,)),))
+        [result] = (await client.forward(user, apis.INCREMENTAL_ALTER_CONFIGS, 1, body)).responses
+    assert (result.error_code, "payments.a" in result.error_message) == (44, is_named)
 
 
 @pytest.mark.slow

@@ -169,11 +169,11 @@ class AccessRules(msgspec.Struct, frozen=True):
         if viewer is UNRESTRICTED:
             return result
         if isinstance(result, RefusedError):
-            _hide_names(viewer, result)
+            hide_names(viewer, result)
             return result
         for item in result.items or ():
             if isinstance(item, RefusedError):
-                _hide_names(viewer, item)
+                hide_names(viewer, item)
         if request.options.check and result.rows:
             return Answer(result.pairs, [row for row in result.rows if _sees_record(viewer, image, row)])
         if not result.rows or not PERMISSIONS[type(request.command)].has_own_rows:
@@ -191,7 +191,7 @@ def _sees_record(viewer: Viewer, image: MetadataImage, row: Row) -> bool:
     return name is None or viewer.sees_topic(name)
 
 
-def _hide_names(viewer: Viewer, refusal: RefusedError) -> None:
+def hide_names(viewer: Viewer, refusal: RefusedError) -> None:
     """Let a refusal name no topic and no broker that the client did not name, and may not know of."""
     details = dict(refusal.details)
     if refusal.code == "UNKNOWN_BROKER" and not viewer.may(DESCRIBE_CLUSTER):

@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from yakt.errors import RefusedError
+from yakt.image.access import hide_names
 from yakt.image.effective_configs import ConfigSource, effective_topic_config
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.error_messages import ALTER_CONFIGS
@@ -80,6 +81,9 @@ def _plan(
         items[key] = denied or attempt(command, resource, context.caller)
 
     def respond(results: Sequence[Result]) -> Any:
+        for result in results:
+            if isinstance(result, RefusedError):  # The service does this only if logins are required.
+                hide_names(context.viewer, result)
         responses = [
             result_class(error_of(result), message_of(result, ALTER_CONFIGS), resource_type, name)
             for (resource_type, name), result in zip(items, results, strict=True)
