@@ -50,7 +50,8 @@ def test_the_most_recent_log_is_the_best_whatever_its_size(worse, better, lost):
 def test_a_replica_with_a_new_directory_id_is_judged_by_its_log(isr, marked):
     text = explain({11: log({0: 100}), 12: log({0: 200})}, isr, marked)
     assert "--to 12 --unclean\nDo not use kafka-leader-election.sh" in text
-    assert "--to 11 --unclean" in explain({11: log({0: 100}), 12: log({-1: 0})}, isr, marked)
+    text = explain({11: log({0: 100}), 12: log({-1: 0})}, isr, marked)
+    assert text.index("Safest: An old disk of broker 12") < text.index("--to 11 --unclean")
 
 
 def test_kafkas_election_is_unconditional_only_if_it_takes_the_best_replica():
@@ -67,10 +68,11 @@ def test_an_emptied_log_with_a_later_epoch_is_not_passed_over_in_silence():
 @pytest.mark.parametrize(
     ("logs", "isr", "safest", "alternative"),
     [
-        ({11: log({0: 9})}, (), "Bring it back, but not the last leader if", "even acknowledged ones."),
+        ({11: log({0: 9})}, (), "Bring it back, but keep the last leader stopped if", "even acknowledged ones."),
         ({11: log({-1: 0})}, (), "Broker 12 may have records", "would lose all records"),
         ({}, (), "Brokers 11 and 12 may have records", "none until a replica answers"),
-        ({11: log({0: 9}), 12: log({1: 5})}, (), "Broker 12 is the best", "can lack more"),
+        ({11: log({0: 5}), 12: log({0: 9})}, (), "Broker 12 is the best", "can lack more"),
+        ({11: log({0: 9}), 12: log({1: 5})}, (), "on broker 11, so first back up orders-0", "12 is the best"),
         ({11: log({0: 9}, epoch_doubt="why"), 12: log({1: 5})}, (), "Correct the cause", "12 seems to be the best"),
         ({11: log({0: 9}), 12: log({1: 5})}, (12,), "about to elect it", "lost for good"),
     ],
@@ -118,3 +120,25 @@ def test_a_node_also_starts_with_the_safest_step(has_elr):
     brokers.create("11,12")
     brokers.stop(11, 12)
     assert re.match(r".*\nSafest: .*12 .* back, .* lost power.\n(Alternative|Broker 11)", brokers.explain())
+
+
+@pytest.mark.parametrize("follows_advice", [False, True])
+def test_the_safest_step_does_not_elect_a_last_leader_that_is_back_after_a_power_loss(follows_advice):
+    brokers = Brokers(has_elr=True)
+    brokers.create("11,12", least=2)
+    brokers.stop(11, 12)
+    del brokers.epochs[11], brokers.epochs[12]  # Both have crashed.
+    brokers.start(12)
+    assert "Bring it back, but keep broker 12 stopped if" in brokers.explain().splitlines()[1]
+    if follows_advice:
+        brokers.stop(12)
+    brokers.start(11)
+    assert brokers.row.leader == (-1 if follows_advice else 12)
+
+
+@pytest.mark.parametrize("has_elr", [False, True])
+def test_a_nodes_answer_fits_on_one_screen(has_elr):
+    brokers = Brokers(has_elr)
+    brokers.create("11,12,13", least=2)
+    brokers.stop(11, 12, 13)
+    assert sum(len(wrap_line(row, 80).splitlines()) for row in brokers.explain().splitlines()) < 24

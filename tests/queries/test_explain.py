@@ -139,10 +139,7 @@ def test_eligible_leader_replicas(cluster: Cluster) -> None:
         cluster.do(c.FenceBroker(broker_id))
     lines = of_partition(cluster)
     assert "Brokers 1, 2 and 3 may lead (ELR): they were the last in sync. None of them is available." in lines
-    assert (
-        "Broker 3: fenced, out of sync, but has all committed records, so it is eligible to lead unless it has crashed."
-        in lines
-    )
+    assert "Broker 3: fenced, eligible to lead unless it has crashed." in lines
     for broker_id in (1, 3):
         cluster.broker(broker_id, alive=False)
     lines = of_partition(cluster)
@@ -176,8 +173,7 @@ def test_a_partition_without_a_leader_waits_for_the_last_in_sync(cluster: Cluste
         "Type: BROKER HEARTBEAT 1",
         "Broker 1 is the only replica in sync. If its machine fails, or loses power, it leads again after the restart, "
         "and records that were not on its disk yet are lost.",
-        "Brokers 2 and 3 are alive, but out of sync.",
-        f"Of these, broker 3 was in sync most recently: it left the ISR at offset {left_at}, 0.0 s ago.",
+        f"Of the live replicas, broker 3 was in sync most recently: it left the ISR at offset {left_at}, 0.0 s ago.",
         "If broker 3 leads, all records that were written since it left the ISR can be lost for good, even "
         "acknowledged ones. To accept this loss instead of waiting:",
         "Type: PARTITION LEADER t:0 to=3 unclean=true",

@@ -119,6 +119,11 @@ def try_prediction(cluster, row, text):
         cluster.start(broker_id)
         assert cluster.image.partitions.get(row.key).leader != NO_LEADER, f"a wrong prediction: {text}"
         return "start"
+    said = re.match(r"Safest: Broker (\d+) was in sync last\. Bring it back, unless", text)
+    if said and int(said[1]) not in cluster.failed:
+        cluster.start(int(said[1]))
+        assert cluster.image.partitions.get(row.key).leader != NO_LEADER, f"the safest step does not help: {text}"
+        return "start"
     return None
 
 

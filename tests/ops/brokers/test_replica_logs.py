@@ -37,4 +37,4 @@ def test_a_replica_that_fails_or_hangs_is_unknown_and_not_empty(cluster, logs):
     cluster.pause(12)
     text = logs.explain("diverged")
     assert f"What broker 12 has is unknown: {cluster.address(12)} has not answered" in text
-    assert text.index("12 and 13 may have records that no other replica has") < text.index("--unclean")
+    assert text.index("12 and 13 may have records that the others lack") < text.index("--unclean")

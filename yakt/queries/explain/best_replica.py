@@ -30,15 +30,20 @@ def compare_replicas(
     best = best_replica(logs) if has_choice else None
     # The best replica's own epoch may be higher than is known, but only that of another could change the choice.
     doubted = [one for one, log in logs.items() if log.epoch_doubt and best not in (None, one)]
-    safest = _safer_than_electing(state, row, unknown, doubted)
-    verdict = _verdict(logs, best, unknown, doubted)
-    yield Finding(f"Safest: {safest or verdict}")
-    yield Finding(f"Alternative: {verdict if safest else 'Any other replica can lack more. Waiting brings none back.'}")
-    yield from warnings
-    if last := _absent_last_leader(row, unknown):
+    if safest := _reason_to_wait(state, row, unknown, doubted) or _records_to_rescue(row, logs):
+        yield Finding(f"Safest: {safest}")
+        yield Finding(f"Alternative: {_verdict(logs, best, unknown, doubted)}")
+    else:
         yield Finding(
-            f"If {last} may have lost records or its disk, start it only when another replica leads. Otherwise the "
-            "others can delete what it lacks."
+            f"Safest: Broker {best} is the best replica, so elect it. No other has later records, but acknowledged "
+            "ones may be missing on all."
+        )
+        yield Finding("Alternative: Any other replica can lack more. Waiting brings none back.")
+    yield from warnings
+    if last := _last_resort(row, unknown):
+        yield Finding(
+            f"If {last} may have lost records or its disk, stop it or leave it stopped until another replica leads. "
+            "Otherwise the others can delete what it lacks."
         )
     if doubted:
         yield Finding(
@@ -63,7 +68,7 @@ def compare_replicas(
         yield from _costs(logs, best)
 
 
-def _safer_than_electing(
+def _reason_to_wait(
     state: MetadataImage, row: PartitionRow, unknown: Sequence[int], doubted: Sequence[int]
 ) -> str | None:
     for member in (*row.isr, *row.elr):
@@ -71,22 +76,36 @@ def _safer_than_electing(
             return f"Ask again. Broker {member} is available, and the controller is about to elect it."
     if not unknown:
         return "Correct the cause of the doubt below, and ask again before any election." if doubted else None
-    return f"{brokers(unknown).capitalize()} may have records that no other replica has. {bring_back(row, unknown)}"
+    return f"{brokers(unknown).capitalize()} may have records that the others lack. {bring_back(row, unknown)}"
+
+
+def _records_to_rescue(row: PartitionRow, logs: Mapping[int, ReplicaLog]) -> str | None:
+    """Where records may be that the best replica lacks, although all replicas have answered."""
+    best = best_replica(logs)
+    if emptied := [one for one in emptied_replicas(row) if one != best or logs[best].is_empty]:
+        return f"An old disk of {brokers(emptied)} may have more records. If you can, put it back, and ask again."
+    if diverged := [one for one in logs if one != best and lost_offsets(logs[one], logs[best]) != range(0)]:
+        directory = f"{row.topic}-{row.partition}"
+        return f"The election can delete records on {brokers(diverged)}, so first back up {directory} in log.dirs."
+    return None
 
 
 def bring_back(row: PartitionRow, absent: Sequence[int]) -> str:
     """The safest step, for replicas that the previous sentence has named."""
     step = "Bring it back" if len(absent) == 1 else "Bring them back"
-    if (last := _absent_last_leader(row, absent)) is None:
+    if (last := _last_resort(row, absent)) is None:
         return f"{step} with the same disks, and ask again."
-    exception = "unless" if last == brokers(absent) else f"but not {last} if"
-    return f"{step}, {exception} its machine has crashed or lost power."
+    exception = "unless" if last == brokers(absent) else f"but keep {last} stopped if"
+    return f"{step}, {exception} its machine crashed or lost power."
 
 
-def _absent_last_leader(row: PartitionRow, unknown: Sequence[int]) -> str | None:
-    """The replica that the controller elects as its last resort, even if it has lost records, in words."""
+def _last_resort(row: PartitionRow, absent: Sequence[int]) -> str | None:
+    """The replica that can be elected when the absent ones return, even if it has lost records, in words.
+
+    That may be a last leader which already runs: it leads once all eligible replicas have returned from a crash.
+    """
     last = next(iter(row.isr or row.last_known_elr), None)
-    if not unknown or len(row.replicas) == 1 or last not in (None, *unknown):
+    if not absent or len(row.replicas) == 1 or (row.isr and last not in absent):
         return None
     return "the last leader" if last is None else f"broker {last}"
 

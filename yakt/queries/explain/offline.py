@@ -66,20 +66,24 @@ def explain_offline(
         yield from _asking_replicas(state, context, row)
     awaited = [one for one in row.isr or row.elr if one not in barred]
     awaited = awaited or [one for one in row.last_known_elr if one not in barred]
-    who_may_lead = list(_who_may_lead(row, barred))
     needs_start = all(troubles(state, row, one) and not was_registered_by_hand(state, one) for one in awaited)
-    if awaited and needs_start and not marked:
-        if row.isr or row.elr:
-            del who_may_lead[0]  # The next sentence says the same.
+    has_summary = bool(awaited) and needs_start and not marked
+    if has_summary:
         was = "was" if len(awaited) == 1 else "were"
         yield Finding(f"Safest: {brokers(awaited).capitalize()} {was} in sync last. {bring_back(row, awaited)}")
         if len(row.replicas) > len(awaited):
             yield Finding("Alternative: An unclean election can lose acknowledged records for good.")
-    yield from replicas
-    yield from who_may_lead
-    yield from _after_power_loss(state, row, barred)
-    yield from _waiting(state, context, row, awaited)
     yield from automatic
+    yield from replicas
+    if not has_summary:
+        yield from _who_may_lead(row, barred)
+    yield from _after_power_loss(state, row, barred)
+    for member in awaited:
+        if has_summary and troubles(state, row, member) == ["it is fenced"]:
+            yield Lookup(f"EXPLAIN broker/{member}")
+        else:
+            yield from _recovery(state, context, row, member)
+    yield from _risks_of_waiting(state, row, awaited)
     if alive:
         yield from _unclean_election(state, context, row, alive)
     yield from _absent(state, row, awaited, alive)
@@ -159,19 +163,13 @@ def _after_power_loss(state: MetadataImage, row: PartitionRow, barred: Sequence[
     )
 
 
-def _waiting(
-    state: MetadataImage, context: ExplainContext, row: PartitionRow, awaited: Sequence[int]
-) -> Iterator[Advice]:
-    """How to bring back the replicas that the controller waits for, and what can go wrong with that."""
-    for member in awaited:
-        yield from _recovery(state, context, row, member)
+def _risks_of_waiting(state: MetadataImage, row: PartitionRow, awaited: Sequence[int]) -> Iterator[Advice]:
+    """What can go wrong when the replicas return that the controller waits for."""
     if awaited and len(row.isr) == 1 and len(row.replicas) > 1 and was_registered_by_hand(state, row.isr[0]):
         yield unflushed(row.isr[0])  # For other brokers, `_after_power_loss` has said this.
     unmarked_count = len(row.replicas) - len(emptied_replicas(row))
     if unmarked_count > len(awaited) > 0 and not all(was_registered_by_hand(state, one) for one in awaited):
-        yield Finding(
-            "If a disk is lost for good, elect a surviving replica before you start its broker with an empty disk."
-        )
+        yield Finding("If a disk is lost, elect a surviving replica before you replace that disk.")
 
 
 def _absent(state: MetadataImage, row: PartitionRow, awaited: Sequence[int], alive: Sequence[int]) -> Iterator[Advice]:
@@ -261,8 +259,6 @@ def _unclean_election(
     A write with acks=all is acknowledged only when the whole ISR has it. So a replica has all such writes up to the
     moment when it left the ISR, and the one that left last has all that any other is known to have.
     """
-    is_are = "is" if len(alive) == 1 else "are"
-    yield Finding(f"{brokers(alive).capitalize()} {is_are} alive, but out of sync.")
     departures = {} if context.isr_history is None else context.isr_history.departures
     known = [one for one in alive if one in departures]
     marked = emptied_replicas(row)
@@ -272,7 +268,9 @@ def _unclean_election(
             yield from _asking_replicas(state, context, row)
         return
     best = max(known, key=lambda one: departures[one].offset)
-    which = f"Broker {best}" if len(alive) == 1 else f"Of these, broker {best} was in sync most recently: it"
+    which = (
+        f"Broker {best}" if len(alive) == 1 else f"Of the live replicas, broker {best} was in sync most recently: it"
+    )
     yield Finding(f"{which} left the ISR {_when(context, departures[best])}.")
     for member in row.replicas:
         is_better = member in departures and departures[member].offset > departures[best].offset
@@ -304,12 +302,12 @@ def _unclean_election(
 
 
 def _unknown_loss(context: ExplainContext, alive: Sequence[int]) -> Iterator[Advice]:
-    it = "it" if len(alive) == 1 else "any of them"
+    which = brokers(alive) if len(alive) == 1 else f"any of {brokers(alive)}"
     why = "The log that this node has kept does not show"
     if context.isr_history is None:
         why = "The log could not be read in time (a larger timeout= helps) to find out"
     yield Finding(
-        f"{why} when {it} was last in sync with the data that it has now. So it is unknown how many "
+        f"{why} when {which} was last in sync with the data that it has now. So it is unknown how many "
         "records an unclean election would lose, possibly all of them, and no replica is suggested."
     )
 

@@ -120,10 +120,10 @@ def _replica(state: MetadataImage, row: PartitionRow, member: int) -> Finding:
     if member in emptied_replicas(row):
         sync = "was in sync last" if member in last_in_sync(row) else sync
         sync += ", has a new directory id"
+    elif member in row.elr and found:
+        sync = "eligible to lead unless it has crashed"
     elif member in row.elr:
-        sync += ", but has all committed records, so it is eligible to lead" + (
-            " unless it has crashed" if found else ""
-        )
+        sync += ", but has all committed records, so it is eligible to lead"
     return Finding(f"Broker {member}{shown}: {condition}, {sync}.")
 
 
