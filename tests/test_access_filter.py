@@ -165,12 +165,13 @@ async def test_explain_shows_configs_and_broker_addresses_only_with_permission(n
 
     await node.admin("CONFIG SET topic/t min.insync.replicas=2 unclean.leader.election.enable=true")
     await node.admin("BROKER UNREGISTER 12", "BROKER FENCE 11")
-    for told in ("min.insync.replicas", "unclean.leader.election.enable", "BROKER HEARTBEAT 11"):
+    for told in ("unclean.leader.election.enable", "BROKER HEARTBEAT 11"):
         assert told in await explained("admin")
         assert told not in await explained("a")
     await node.admin("BROKER HEARTBEAT 11")
-    assert "host12" in await explained("admin")
-    assert "host12" not in await explained("a")
+    for told in ("min.insync.replicas", "host12"):
+        assert told in await explained("admin")
+        assert told not in await explained("a")
 
 
 async def test_hidden_rows_are_left_out_before_pages_are_cut(node: Closed) -> None:

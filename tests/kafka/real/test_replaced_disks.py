@@ -170,7 +170,7 @@ def test_new_directory_ids_on_intact_disks_and_on_ephemeral_ones(kafka_tools, tm
         assert records.read("unclean") == records.acknowledged["unclean"][:RECORDS]
         [first] = [line for line in explain(cluster, "named:0") if "yakt explain named:0 --bootstrap-server" in line]
         advice = eventually(lambda: explain_at(first.split()[-1], "named"), lambda text: "is unknown" not in text)
-        assert "Broker 12 has a new directory id" in advice
+        assert re.search(r"Broker 12 has offsets .* has a new directory id", advice)
         elect_with_yakt(str(cluster.processes.node(1).line_address), advice)
 
         cluster.terminate(11)
