@@ -128,6 +128,7 @@ def test_a_failover_does_not_hand_a_lone_demoted_leaders_partition_to_a_replica_
 def rejoining(is_demoted=True, **options):
     """Broker 0 has led t:1 alone, and broker 1, which is preferred there, has just joined that ISR."""
     fleet = Fleet(**{"on": (), "preferred_election_interval_s": 7} | options)
+    fleet.run(56)  # Soon after min ISR was set, every new member would count as catching up.
     if is_demoted:
         fleet.do("BROKER DEMOTE 0")
     fleet.do("BROKER FENCE 2")

@@ -49,6 +49,12 @@ def test_a_second_event_during_a_catch_up_loses_nothing(text):
     assert judge(parse_history(text))[:2] == (None, {})
 
 
+@pytest.mark.parametrize("between", ["", "failover,", "wait 72,"])
+def test_a_follower_may_catch_up_under_a_leader_that_has_missed_a_fall_of_min_isr(between):
+    stall = f"stall 12!, min_isr 1, {between} wait 44"
+    assert judge(parse_history(f"replicas=2: cut 12, {CATCH_UP}, {stall}")).violation is None
+
+
 EXAMPLES = {
     Loss.FAILED_LEADER: ("replicas=2: slow 12, kill 11", "A leader crashes"),
     Loss.PREFERRED_ELECTION: ("replicas=3: stop 11, start 11, slow 11, wait 24", "preferred leader takes over"),

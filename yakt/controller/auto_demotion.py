@@ -112,15 +112,12 @@ class AutoDemoter:
     def note_isr_changes(self, changes: list[tuple[PartitionRow, PartitionChangeRecord]], now: Instant) -> None:
         """A leader has made these changes, each to the partition that is given with it."""
         clock = self._sessions.clock(now)
-        minimums = Minimums(self._state, self._settings.min_insync_replicas)
         for before, change in changes:
             isr = change.isr or before.isr
             if self.detector.note_isr_change(before, isr, clock):
                 self._next_run_at = now  # The leader reports only once, so a failover must find the report in the log.
-            has_grown = not set(isr).issubset(before.isr)
-            # A broker's own file can set a higher min ISR, so under a demoted leader every new member counts.
-            if has_grown and (len(before.isr) < minimums.of(before) or is_demoted(self._state, before.leader)):
-                self.catch_ups.start(before, now)
+            if not set(isr).issubset(before.isr):
+                self.catch_ups.note_join(before, now)
 
     def delays_shrink(self, row: PartitionRow, now: Instant, is_dry_run: bool) -> bool:
         """Whether to refuse the request of a partition's leader to remain alone in the ISR."""

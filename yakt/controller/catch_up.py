@@ -5,13 +5,17 @@ the leader goes on accepting records with acks=1. So a follower can join with it
 those records would be deleted. The controller cannot see when the follower has caught up. But a leader drops one that
 does not within 1.5 times replica.lag.time.max.ms, which is 45 s by default. A catch-up outlasts a change of the
 leader, which may have copied those records, and a change of min ISR.
+
+What counts is the min ISR that the leader uses. It learns of a change late, and a stalled leader never does. So every
+new member counts as catching up soon after such a change, and under a leader that shows a sign. The same holds under a
+demoted leader, which would be replaced at once, because a broker's own file can set a higher min ISR.
 """
 
 from itertools import takewhile
 
 from yakt.controller.sessions import BrokerSessions
 from yakt.ids import Instant
-from yakt.image.demotion import signs_of
+from yakt.image.demotion import is_demoted, signs_of
 from yakt.image.min_isr import Minimums
 from yakt.image.state import State
 from yakt.metadata.rows import PartitionKey, PartitionRow
@@ -27,8 +31,19 @@ class CatchUps:
         self._default_min_isr = default_min_isr
         self._clock = sessions.clock
         self._unknown_until = now + CATCH_UP_S if state.topics.all_keys() else now
+        self._doubts_min_isr_until: float = self._unknown_until
         self._ends: dict[PartitionKey, tuple[float, int]] = {}
         """When each catch-up is over, and the leader under which it started; the earliest first."""
+
+    def note_min_isr_change(self, now: Instant) -> None:
+        """Some min.insync.replicas is being changed."""
+        self._doubts_min_isr_until = self._clock(now) + CATCH_UP_S
+
+    def note_join(self, row: PartitionRow, now: Instant) -> None:
+        """The leader has added a member to the ISR of `row`."""
+        is_suspect = is_demoted(self._state, row.leader) or signs_of(self._state, row.leader) is not None
+        if is_suspect or self._clock(now) < self._doubts_min_isr_until or self._is_under_min_isr(row):
+            self.start(row, now)
 
     def start(self, row: PartitionRow, now: Instant) -> None:
         """A member of this partition's ISR may be far behind now."""
@@ -47,4 +62,7 @@ class CatchUps:
 
     def delays_election(self, row: PartitionRow, now: Instant) -> bool:
         """Whether the periodic election of the preferred leader must skip the partition."""
-        return len(row.isr) < Minimums(self._state, self._default_min_isr).of(row) or self.is_running(row, now)
+        return self._is_under_min_isr(row) or self.is_running(row, now)
+
+    def _is_under_min_isr(self, row: PartitionRow) -> bool:
+        return len(row.isr) < Minimums(self._state, self._default_min_isr).of(row)

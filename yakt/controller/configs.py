@@ -180,6 +180,8 @@ def _change(
         elr_records, elr_warnings = eligible_leaders.records_after_change(state, resource)
         records += elr_records
         warnings += elr_warnings
+        if not context.options.check:
+            context.demoter.catch_ups.note_min_isr_change(context.now)
     if not config_warnings.RISKY_KEYS.isdisjoint(given):
         warnings = config_warnings.risks(state, resource, given, before) + warnings
     if resource_type == TOPIC_CONFIG:
