@@ -32,6 +32,7 @@ _SHARING = (
 )
 """The tests of each of these units share a cluster. A unit is named after its first path."""
 _LONG = (
+    "tests/faults/test_command.py",
     "tests/lab/broker/both/",
     "tests/docs/test_pages.py",
     "tests/test_versions.py",

@@ -40,7 +40,7 @@ def violations(history: History) -> Iterator[str]:
                 yield f"the healthy broker {broker} was {verb} at {at - history.start:.0f} s"
     for partition in PARTITIONS:
         for outage in outages(history, partition):
-            if any(_could_serve(history, partition, span) for span in _calm_spans(history, outage)):
+            if any(_could_serve(history, partition, outage, span) for span in _calm_spans(history, outage)):
                 start, end = (at - history.start for at in outage)
                 yield f"{TOPIC}:{partition} took no writes from {start:.0f} s to {end:.0f} s, although it could have"
 
@@ -94,7 +94,7 @@ def _calm_spans(history: History, outage: Span) -> Iterator[Span]:
             yield start, end
 
 
-def _could_serve(history: History, partition: int, span: Span) -> bool:
+def _could_serve(history: History, partition: int, outage: Span, span: Span) -> bool:
     faults = _faults(history, BROKERS, span)
     faulty = {one.server for one in faults}
     if len(faulty) > 1 or not _quorum_works(history, span):
@@ -105,7 +105,7 @@ def _could_serve(history: History, partition: int, span: Span) -> bool:
         return True
     # Failures of the other brokers may have left the faulty one as the only replica that is sure to have all records.
     state = history.metadata.state_at(partition, span[1])
-    since = min(one.start for one in faults) - RECOVERY_S
+    since = min(outage[0], *(one.start for one in faults)) - RECOVERY_S
     others = tuple(set(state.replicas) - faulty)
     return bool({*state.isr, *state.elr} - faulty) or not _faults(history, others, (since, span[0]))
 

@@ -50,9 +50,7 @@ async def run(directory: Path, options: Options, steps: Sequence[Step]) -> None:
             finally:
                 processes.kill_all([*clients.processes, *cluster.servers.values()])
     history.problems += _errors_in_logs(directory)
-    history.skipped_markers = sum(
-        path.read_text(errors="replace").count(_SKIPPED_MARKER) for path in directory.glob("broker*.log")
-    )
+    history.skipped_markers = _count_skipped_markers(directory)
     history.problems += _diverged_logs(cluster, history)
     (directory / HISTORY_FILE).write_bytes(msgspec.json.encode(history))
 
@@ -143,6 +141,10 @@ async def _read_back(cluster: Cluster, clients: Clients, history: History) -> No
             history.records[topic] = [(one, value) for one, _, value in await trio.to_thread.run_sync(read, topic)]
         except (KafkaException, TimeoutError) as error:
             say(f"reading {topic} failed: {error}")
+
+
+def _count_skipped_markers(directory: Path) -> int:
+    return sum(path.read_text(errors="replace").count(_SKIPPED_MARKER) for path in directory.glob("broker*.log"))
 
 
 def _errors_in_logs(directory: Path) -> Iterator[str]:

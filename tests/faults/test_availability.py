@@ -83,6 +83,12 @@ def test_a_faulty_leader_may_stay_only_if_other_failures_left_nobody_to_elect(ot
     assert bool(list(violations(history))) is is_violation
 
 
+def test_nobody_can_replace_the_last_replica_in_sync_if_it_fails_again_before_the_others_have_rejoined():
+    history = example("10 20 kill 12; 10 20 kill 13; 25 40 restart 11; 67 60 cut 11 all", outage=(20, 130))
+    history.metadata.partitions["orders:0"].append(replace(IN_SYNC, since=20, isr=(11,)))
+    assert not list(violations(history))
+
+
 def test_a_short_outage_only_counts_and_one_that_never_ends_counts_until_the_end():
     assert not list(violations(example(outage=(20, 64))))
     assert seconds_without_writes(example()) == 0

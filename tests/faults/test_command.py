@@ -1,0 +1,96 @@
+"""`python -m tests.faults`, with real brokers."""
+
+import os
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from tests.bench.degraded.network import missing_requirement
+from tests.faults.__main__ import main
+from tests.support.polling import HANGS_S, eventually
+from tests.support.releases import SOURCES
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.external]
+COMMAND = (sys.executable, "-m", "tests.faults")
+
+
+@pytest.fixture
+def data(tmp_path):
+    if problem := missing_requirement():
+        pytest.skip(problem)
+    return tmp_path
+
+
+@pytest.fixture
+def report(data, capfd):
+    def of(words, steps=None):
+        if steps:
+            (data / "steps").write_text(steps.replace(";", "\n"))
+        status = main([*words.split(), f"--data={data}", *([f"--schedule={data / 'steps'}"] if steps else ())])
+        output = capfd.readouterr()
+        assert status == output.out.startswith("FAILED"), output.err
+        return output.out
+
+    return of
+
+
+def test_a_cluster_survives_an_unreachable_broker_while_its_active_controller_cannot_sync(report, data):
+    text = report("--seed 32 --minutes 1.5")
+    assert text.startswith("PASSED: seed 32"), text
+    assert "1 block-port, 1 hang-syncs, 1 pause" in text
+    assert sorted(path.name for path in data.glob("*/*")) == ["history.json", "picture.svg", "schedule.txt"]
+
+
+@pytest.mark.before_release
+def test_the_same_seed_finds_the_faults_of_an_earlier_release(report):
+    text = report("--seed 32 --minutes 3 --commit 561dbd75")
+    assert "violation: the healthy broker" in text
+    assert "although it could have" in text
+
+
+@pytest.mark.before_release
+def test_unclean_elections_lose_records(report):
+    text = report("--unclean", "5 27 cut 11 all; 30 25 kill 12; 30 25 kill 13")
+    assert "records of java with acks=all are lost" in text
+
+
+def processes_in(directory):
+    found = []
+    for path in Path("/proc").glob("[0-9]*/cmdline"):
+        with suppress(OSError):
+            found += [path] if bytes(directory) in path.read_bytes() else []
+    return found
+
+
+def network():
+    return [subprocess.check_output(words.split()) for words in ("ip -br link", "ip netns", "nft list tables")]
+
+
+@pytest.mark.before_release
+def test_ctrl_c_leaves_nothing_behind_even_of_paused_and_hanging_servers(data):
+    (data / "steps").write_text("0 99 pause 11\n0 99 hang-disk active\n0 99 cut 12 all\n2 99 pause standby\n")
+    before = network()
+    words = [*COMMAND, f"--schedule={data / 'steps'}", f"--data={data}"]
+    with subprocess.Popen(words, cwd=SOURCES, stderr=subprocess.PIPE, text=True, start_new_session=True) as run:
+        assert any("controller" in line and ": pause" in line for line in run.stderr)
+        assert len(processes_in(data)) > 7
+        os.killpg(run.pid, signal.SIGINT)
+        assert run.wait(HANGS_S) == 130
+        assert "Traceback" not in run.stderr.read()
+    eventually(lambda: processes_in(data), lambda found: not found)
+    assert [path.name for path in data.iterdir()] == ["steps"]
+    assert network() == before
+
+
+@pytest.mark.usefixtures("data")
+@pytest.mark.parametrize(
+    ("prefix", "words"), [("env PATH=", "java, javac"), ("setpriv --bounding-set=-sys_admin", "run this as root")]
+)
+def test_it_says_what_is_missing(prefix, words):
+    result = subprocess.run([*prefix.split(), *COMMAND], cwd=SOURCES, capture_output=True, text=True, check=False)
+    assert result.returncode == 2
+    assert words in result.stderr
