@@ -90,6 +90,27 @@ def test_a_new_leader_that_no_broker_reaches_hands_over_and_is_named_until_one_d
     assert codes(cluster) == []
 
 
+def fetch(cluster, broker_id):
+    driver = cluster.elect().driver
+    driver.loader.active.note_fetch(broker_id, driver.environment.now())
+
+
+def test_one_fetch_before_the_silence_gets_no_other_broker_fenced():
+    cluster = started()
+    transfer(cluster, 2)
+    cluster.run(2)
+    fetch(cluster, 11)
+    assert run(cluster, 20, BROKERS, unreachable={2}) == ([2, 1], set())
+
+
+def test_a_fetch_stands_in_for_the_first_heartbeat_after_a_handover_too():
+    cluster = started()
+    assert run(cluster, SESSION_S + 5, [11], unreachable={1}) == ([1, 2], set())
+    fetch(cluster, 12)
+    assert run(cluster, SESSION_S - 1, [11]) == ([2], set())
+    assert run(cluster, 3, [11]) == ([2], {12})
+
+
 @pytest.mark.parametrize("fault", ["full", "hanging"])
 def test_a_leader_does_not_hand_over_to_a_voter_with_a_bad_disk(fault):
     cluster = started()

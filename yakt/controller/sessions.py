@@ -62,6 +62,7 @@ class BrokerSessions:
         self._heap: list[tuple[float, int]] = []
         self._queued: dict[int, float] = {}
         """By broker, its valid entry in the heap; other entries are skipped."""
+        self._started_at = now
         self._checked_at: float = now
         self._missed_s = 0.0
         """The total time for which the leader was paused. The sessions' clock is behind by this much."""
@@ -73,6 +74,8 @@ class BrokerSessions:
         """By broker, the epoch of its last heartbeat if that was later than its registration: a restore has lost it."""
         self.contact_at: float | None = None
         """When a Kafka broker last reached this leader, on the sessions' clock; None if none has."""
+        self.fetch_at = -math.inf
+        """When a fetch last stood in for a heartbeat, on the sessions' clock."""
         self.has_running_broker = False
         """Whether an unfenced Kafka broker has reached this leader with a heartbeat."""
         self._crashes: dict[int, tuple[int, float]] = {}
@@ -169,8 +172,9 @@ class BrokerSessions:
         connection of their own, on which two more timeouts and intervals can pass. Together that exceeds a session.
         """
         session = self._sessions.get(broker_id)
-        if session is not None and session.origin is None and self.reserved_s(broker_id, session.epoch, now):
-            self.extend([session], self.clock(now))
+        if session is not None and session.origin is None and self.clock(now) < self._started_at + session.length_s:
+            self.fetch_at = self.clock(now)
+            self.extend([session], self.fetch_at)
 
     def end(self, broker_id: int) -> None:
         """Forget the session: the broker was fenced, or shut down, or is gone."""
