@@ -77,6 +77,12 @@ class Clients:
         for created in admin.create_topics(topics).values():
             created.result()
 
+    def restart_librdkafka(self) -> None:
+        """A fatal error of a producer is already a violation, and should not also look like a stuck cluster."""
+        for process in self.processes[1:]:
+            if process.state == "down":
+                process.start(self._cluster.nursery)
+
     def stuck_since(self, moment: float) -> list[str]:
         return [f"no sign that {duty}" for duty, at in self._done_at.items() if at <= moment]
 

@@ -86,6 +86,7 @@ def _servers(name: str, cluster: Cluster) -> Sequence[int]:
 async def _heal(cluster: Cluster, clients: Clients, history: History) -> None:
     """Wait until nothing is left of the faults, and then until all that was acknowledged by then can be read."""
     faults_ended = time.time()
+    clients.restart_librdkafka()
 
     async def left_to_heal() -> list[str]:
         return [*unhealed(cluster.metadata()), *clients.stuck_since(faults_ended)] or await _health_reasons(

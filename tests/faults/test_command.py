@@ -58,6 +58,13 @@ def test_unclean_elections_lose_records(report):
     assert "records of java with acks=all are lost" in text
 
 
+@pytest.mark.before_release
+def test_restarted_brokers_double_the_retries_of_java_on_kafkas_controllers_too(report):
+    """The hanging follower keeps several batches unanswered, and the cuts hold their retries back."""
+    restarts = (f"13 15 cut {one} clients; 14 1 restart {one}" for one in (12, 13, 14))
+    assert "java are doubled" in report("--kafka", f"5 30 hang-data-disk 11; 14 25 kill 11; {';'.join(restarts)}")
+
+
 def processes_in(directory):
     found = []
     for path in Path("/proc").glob("[0-9]*/cmdline"):
