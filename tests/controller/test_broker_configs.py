@@ -295,6 +295,12 @@ def test_no_word_of_a_comment_is_deleted(cluster):
     assert cluster.image.configs_set(BROKER_CONFIG, "") == {"c.d": "2"}
 
 
+def test_a_comment_overrides_no_policy(cluster):
+    store(cluster, "", {"a.b": "1"})
+    request = parse("CONFIG DELETE broker/ a.b # override-policy=true")
+    assert "nothing was deleted" in str(cluster.active.submit(request, cluster.now, cluster.now_ms).result)
+
+
 def test_whatever_is_set_can_be_deleted_and_an_unknown_key_gets_a_warning(cluster):
     store(cluster, "", {"#": "1", "log.retention.ms": "7776000000"})
     assert "warning" not in do(cluster, "CONFIG DELETE broker/ # listeners yakt.demoted log.retention.hours")

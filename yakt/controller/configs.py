@@ -41,7 +41,9 @@ def delete_configs(state: State, command: DeleteConfigs, context: DecisionContex
     """CONFIG DELETE: return to the defaults. A key that does not exist is refused, one that is not set is ignored."""
     resource_type, name = config_resource(command.entity)
     before = state.configs_set(resource_type, name)
-    keys = tuple(takewhile(lambda key: key in before or not key.startswith("#"), command.keys))
+    keys = command.keys
+    if not context.origin.override_policy:  # That option may itself be part of the comment.
+        keys = tuple(takewhile(lambda key: key in before or not key.startswith("#"), keys))
     decision = _change(state, context, command.entity, dict.fromkeys(keys))
     known = config_keys.KNOWN_KEYS.get(command.entity.kind)
     for key in command.keys:
