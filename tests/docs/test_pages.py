@@ -93,7 +93,8 @@ def is_part_of(steps: list[Step], page: list[Step]) -> bool:
 @pytest.mark.parametrize("steps", list(earlier_pages()))
 def test_page_of_an_earlier_release(steps: list[Step], typist: Typist) -> None:
     """Its commands still succeed, though they may print other words."""
-    steps = [attrs.evolve(step, in_pipe=True) for step in steps]
+    # Only a terminal prints a refusal's hint in a line of its own.
+    steps = [attrs.evolve(step, in_pipe="\n  try: " not in "\n".join(step.shown)) for step in steps]
     type_all([step if step.needs_what_is_shown else attrs.evolve(step, shown=()) for step in steps], typist)
 
 
