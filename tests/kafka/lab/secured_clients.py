@@ -69,12 +69,18 @@ class Tenants:
         }
 
     def _admin(self):
-        """A client that knows the brokers. One that has just started may list none, and librdkafka would then wait."""
-        client = admin.AdminClient(self._login("admin"))
+        """A client that knows the brokers.
+
+        A broker that has just started may list too few. librdkafka then waits, or drops its requests to the others.
+        So every broker is asked first.
+        """
+        login = self._login("admin")
         deadline = time.monotonic() + HANGS_S
-        while len(client.list_topics(timeout=HANGS_S).brokers) < self._replication:
-            assert time.monotonic() < deadline
-            time.sleep(0.1)
+        for address in login["bootstrap.servers"].split(","):
+            client = admin.AdminClient({**login, "bootstrap.servers": address})
+            while len(client.list_topics(timeout=HANGS_S).brokers) < self._replication:
+                assert time.monotonic() < deadline
+                time.sleep(0.1)
         return client
 
     def set_password(self, user):
