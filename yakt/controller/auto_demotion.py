@@ -116,8 +116,8 @@ class AutoDemoter:
             isr = change.isr or before.isr
             if self.detector.note_isr_change(before, isr, clock):
                 self._next_run_at = now  # The leader reports only once, so a failover must find the report in the log.
-            if not set(isr).issubset(before.isr):
-                self.catch_ups.note_join(before, now)
+        if grown := [before for before, change in changes if set(change.isr or ()).difference(before.isr)]:
+            self.catch_ups.note_joins(grown, now)
 
     def delays_shrink(self, row: PartitionRow, now: Instant, is_dry_run: bool) -> bool:
         """Whether to refuse the request of a partition's leader to remain alone in the ISR."""

@@ -39,11 +39,15 @@ class CatchUps:
         """Some min.insync.replicas is being changed."""
         self._doubts_min_isr_until = self._clock(now) + CATCH_UP_S
 
-    def note_join(self, row: PartitionRow, now: Instant) -> None:
-        """The leader has added a member to the ISR of `row`."""
-        is_suspect = is_demoted(self._state, row.leader) or signs_of(self._state, row.leader) is not None
-        if is_suspect or self._clock(now) < self._doubts_min_isr_until or self._is_under_min_isr(row):
-            self.start(row, now)
+    def note_joins(self, rows: list[PartitionRow], now: Instant) -> None:
+        """One leader has added a member to the ISR of each of these partitions."""
+        leader = rows[0].leader
+        is_suspect = is_demoted(self._state, leader) or signs_of(self._state, leader) is not None
+        is_min_isr_unknown = is_suspect or self._clock(now) < self._doubts_min_isr_until
+        minimums = Minimums(self._state, self._default_min_isr)
+        for row in rows:
+            if is_min_isr_unknown or len(row.isr) < minimums.of(row):
+                self.start(row, now)
 
     def start(self, row: PartitionRow, now: Instant) -> None:
         """A member of this partition's ISR may be far behind now."""
@@ -62,7 +66,4 @@ class CatchUps:
 
     def delays_election(self, row: PartitionRow, now: Instant) -> bool:
         """Whether the periodic election of the preferred leader must skip the partition."""
-        return self._is_under_min_isr(row) or self.is_running(row, now)
-
-    def _is_under_min_isr(self, row: PartitionRow) -> bool:
-        return len(row.isr) < Minimums(self._state, self._default_min_isr).of(row)
+        return len(row.isr) < Minimums(self._state, self._default_min_isr).of(row) or self.is_running(row, now)

@@ -80,7 +80,8 @@ class HandoverPlanner:
                 return  # A single broker that falls silent after it has reached this leader is an ordinary crash.
             # Brokers that are cut off together have sessions that end up to a heartbeat interval apart.
             sessions.extend(awaited, sessions.contact_at)
-        sessions.extend(awaited, sessions.fetch_at)  # The handover waits for the last session, so all must.
+        # A session that a fetch has extended delays the handover. The other brokers must not be fenced meanwhile.
+        sessions.extend(awaited, sessions.fetch_at)
         if not awaited or any(sessions.left_s(one.broker_id, one.epoch, now) > 0 for one in awaited):
             return
         known, me = _current(state), settings.node_id
