@@ -1,10 +1,11 @@
 """Short runs of the model of replication, and tests that the model can fail."""
 
+from argparse import ArgumentTypeError
 from pathlib import Path
 
 import pytest
 
-from tests.controller.model.__main__ import main
+from tests.controller.model.__main__ import checked_history, main
 from tests.controller.model.bugs import BUGS, planted
 from tests.controller.model.history import parse_history
 from tests.controller.model.losses import Loss
@@ -53,6 +54,17 @@ def test_a_second_event_during_a_catch_up_loses_nothing(text):
 def test_a_follower_may_catch_up_under_a_leader_that_has_missed_a_fall_of_min_isr(between):
     stall = f"stall 12!, min_isr 1, {between} wait 44"
     assert judge(parse_history(f"replicas=2: cut 12, {CATCH_UP}, {stall}")).violation is None
+
+
+@pytest.mark.parametrize("text", ["replicas=1:", "replicas=4:", "replicas=2: stop 13", ": stop", ": burn 11"])
+def test_a_typed_history_that_the_model_cannot_play_is_refused(text):
+    with pytest.raises(ArgumentTypeError):
+        checked_history(text)
+
+
+def test_random_histories_can_be_replayed_as_printed():
+    for history in map(random_history, range(200)):
+        assert checked_history(str(history)) == history
 
 
 EXAMPLES = {

@@ -20,7 +20,7 @@ import pytest
 
 from tests.bench.crashes.cluster import say
 from tests.bench.degraded.network import missing_requirement, run_isolated
-from tests.faults.history import History, Options
+from tests.faults.history import TOPIC, History, Options
 from tests.faults.picture import draw
 from tests.faults.report import format_comparison, format_report, violations
 from tests.faults.run import HISTORY_FILE, run
@@ -63,7 +63,7 @@ def parse_arguments(words: list[str] | None) -> argparse.Namespace:
     controllers = parser.add_mutually_exclusive_group()
     controllers.add_argument("--kafka", action="store_true", help="use Kafka's controllers, without YAKt's operations")
     controllers.add_argument(
-        "--compare", action="store_true", help="run as with --kafka, and then YAKt with the same steps and timeouts"
+        "--compare", action="store_true", help="run YAKt, and then Kafka, whose violations do not set the exit status"
     )
     parser.add_argument("--data", type=Path, default=Path("/var/tmp"), help="where to create each run's directory")
     parser.add_argument("--keep", action="store_true", help="keep the logs and the data also of a run that passes")
@@ -83,6 +83,8 @@ def choose_schedules(arguments: argparse.Namespace) -> dict[str, list[Step]]:
         seeds = arguments.seed or [random.randrange(1_000_000)]
         schedules = {f"seed {seed}": random_steps(seed, arguments.minutes * 60) for seed in seeds}
     left_out = ONLY_YAKT if arguments.kafka or arguments.compare else ()
+    if any(all(step.kind in left_out for step in steps) for steps in schedules.values()):
+        raise CannotRunError("the schedule has only operations that Kafka's controllers lack: add a fault")
     return {name: [step for step in steps if step.kind not in left_out] for name, steps in schedules.items()}
 
 
@@ -135,6 +137,8 @@ def run_all(schedules: dict[str, list[Step]], arguments: argparse.Namespace) -> 
             on_kafka = run_once(name, steps, msgspec.structs.replace(options, kafka=True), arguments)
             if history.metadata.features != on_kafka.metadata.features:
                 raise CannotRunError(f"the features differ: {history.metadata.features}, {on_kafka.metadata.features}")
+            if TOPIC not in history.records or TOPIC not in on_kafka.records:
+                raise CannotRunError(f"{name}: {TOPIC} could not be read back, so the losses cannot be compared")
             pairs[name] = (history, on_kafka)
     if pairs:
         print(format_comparison(pairs))

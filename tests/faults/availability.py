@@ -34,9 +34,11 @@ def seconds_without_writes(history: History) -> float:
 
 def violations(history: History) -> Iterator[str]:
     metadata = history.metadata
-    for verb, moments in {"fenced": metadata.fencings, "demoted": metadata.demotions}.items():
+    reporters = (*CONTROLLERS, *BROKERS) if history.options.dropped else CONTROLLERS
+    decisions = {"fenced": (metadata.fencings, CONTROLLERS), "demoted": (metadata.demotions, reporters)}
+    for verb, (moments, observers) in decisions.items():
         for at, broker in moments:
-            if _is_healthy(history, broker, at) and _quorum_works(history, (at - SESSION_S, at)):
+            if _is_healthy(history, broker, at, observers) and _quorum_works(history, (at - SESSION_S, at)):
                 yield f"the healthy broker {broker} was {verb} at {at - history.start:.0f} s"
     for partition in PARTITIONS:
         for outage in outages(history, partition):
@@ -68,14 +70,18 @@ def unhealed(metadata: Metadata) -> Iterator[str]:
 def _faults(history: History, servers: tuple[int, ...], span: Span) -> list[Event]:
     """The faults of these servers. A voter that is removed is as useless to the quorum as one that is down."""
     events = (one for one in history.events if one.server in servers and one.overlaps(*span))
-    return [one for one in events if one.kind not in OPERATIONS or one.kind is Kind.REMOVE_VOTER]
+    return [one for one in events if one.kind not in OPERATIONS or _may_have_removed_voter(one)]
 
 
-def _is_healthy(history: History, broker: int, at: float) -> bool:
+def _may_have_removed_voter(event: Event) -> bool:
+    return event.kind is Kind.REMOVE_VOTER and not event.had_no_effect
+
+
+def _is_healthy(history: History, broker: int, at: float, observers: tuple[int, ...] = CONTROLLERS) -> bool:
     """A controller that has lost all brokers is at fault, but a single link may as well be broken at the broker."""
     span = (at - RECOVERY_S, at)
-    links = [one for one in _faults(history, CONTROLLERS, span) if one.peers == (broker,)]
-    return not links and not _faults(history, (broker,), span)
+    links = [one for one in _faults(history, observers, span) if one.peers == (broker,)]
+    return not links and all(one.peers == (CLIENTS,) for one in _faults(history, (broker,), span))
 
 
 def _quorum_works(history: History, span: Span) -> bool:
@@ -99,7 +105,7 @@ def _could_serve(history: History, partition: int, outage: Span, span: Span) -> 
     faulty = {one.server for one in faults}
     if len(faulty) > 1 or not _quorum_works(history, span):
         return False
-    if any(_shows_no_sign(one, history.options.dropped) for one in faults):
+    if any(_shows_no_sign(one, faults, history.options.dropped) for one in faults):
         return False
     if not faults:
         return True
@@ -110,9 +116,10 @@ def _could_serve(history: History, partition: int, outage: Span, span: Span) -> 
     return bool({*state.isr, *state.elr} - faulty) or not _faults(history, others, (since, span[0]))
 
 
-def _shows_no_sign(fault: Event, acts_on_dropped: bool) -> bool:
+def _shows_no_sign(fault: Event, faults: list[Event], acts_on_dropped: bool) -> bool:
     """Whether a fault stops a leader's writes, while its heartbeats, its fetches and the probes go on."""
-    peers = set(fault.peers)
+    alike = (one for one in faults if one.kind is fault.kind and one.overlaps(fault.start, fault.end))
+    peers = {peer for one in alike for peer in one.peers}
     if fault.kind in (Kind.HANG_DATA_DISK, Kind.HANG_SYNCS):
         return not acts_on_dropped
     if fault.kind is Kind.DELAY or not peers.isdisjoint(CONTROLLERS):

@@ -39,6 +39,8 @@ class Event(Struct):
     peers: tuple[int, ...] = ()
     refusal: str = ""
     """Why an operation did not succeed, or may not have."""
+    had_no_effect: bool = False
+    """Whether the cluster has certainly not applied an operation."""
 
     def overlaps(self, start: float, end: float) -> bool:
         return self.start < end and start < self.end

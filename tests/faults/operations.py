@@ -6,11 +6,11 @@ import trio
 
 from tests.faults.clients import Clients
 from tests.faults.cluster import Cluster, Program
-from tests.faults.history import PARTITIONS, TOPIC
+from tests.faults.history import PARTITIONS, TOPIC, Event
 from tests.faults.injection import Injector
 from tests.faults.schedule import BROKERS, Kind
 from tests.support.releases import run_release
-from yakt.errors import YaktError
+from yakt.errors import RefusedError, YaktError
 
 
 class Operator:
@@ -27,29 +27,34 @@ class Operator:
                 case Kind.REASSIGN:
                     event.refusal = await self._reassign(server)
                 case Kind.HAND_OVER:
-                    event.refusal = await self._try(f"QUORUM TRANSFER to={server}")
+                    await self._try(event, f"QUORUM TRANSFER to={server}")
                 case Kind.SNAPSHOT:
-                    event.refusal = await self._try("SNAPSHOT CREATE", server)
+                    await self._try(event, "SNAPSHOT CREATE", server)
                 case Kind.REMOVE_VOTER:
-                    event.refusal = await self._try(f"QUORUM REMOVE id={server}")
+                    await self._try(event, f"QUORUM REMOVE id={server}")
                     await self._undo(f"QUORUM ENSURE id={server}", seconds)
                 case Kind.DEMOTE:
-                    event.refusal = await self._try(f"BROKER DEMOTE {server}")
+                    await self._try(event, f"BROKER DEMOTE {server}")
                     await self._undo(f"BROKER PROMOTE {server}", seconds)
                 case Kind.ROLL:
                     async with self._one_roll:
                         event.refusal = await self._roll(server, seconds)
 
-    async def _try(self, line: str, node: int | None = None) -> str:
+    async def _try(self, event: Event, line: str, node: int | None = None) -> None:
+        if error := await self._error_of(line, node):
+            event.refusal = str(error)
+            event.had_no_effect = isinstance(error, RefusedError) and not error.maybe
+
+    async def _error_of(self, line: str, node: int | None = None) -> YaktError | None:
         try:
             await self._cluster.ask(line, node or self._cluster.metadata().leaders[-1][1])
         except YaktError as error:
-            return str(error)
-        return ""
+            return error
+        return None
 
     async def _undo(self, line: str, after_s: float) -> None:
         await trio.sleep(after_s)
-        while await self._try(line):  # noqa: ASYNC110 (an operator repeats the command)
+        while await self._error_of(line):  # noqa: ASYNC110 (an operator repeats the command)
             await trio.sleep(2)
 
     async def _reassign(self, broker: int) -> str:

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 
 from tests.faults import availability, safety
-from tests.faults.history import ACKS_1, LIBRDKAFKA, Event, History
+from tests.faults.history import ACKS_1, LIBRDKAFKA, TOPIC, Event, History
 from tests.faults.schedule import BROKERS, GROUPS, OPERATIONS
 
 
@@ -31,6 +31,7 @@ def format_report(title: str, history: History) -> str:
     metadata = history.metadata
     operations = [one for one in history.events if one.kind in OPERATIONS]
     with_acks_1 = sum(one.producer == ACKS_1 for one in answers.writes)
+    lost = f"{len(safety.lost(history, ACKS_1)):,}" if TOPIC in history.records else "an unknown number"
     figures = {
         "faults": _tally(one.kind for one in history.events if one.kind not in OPERATIONS),
         "operations": _tally(f"{one.kind} failed" if one.refusal else one.kind for one in operations),
@@ -39,7 +40,7 @@ def format_report(title: str, history: History) -> str:
         "healthy brokers fenced while two controllers had faults": availability.fencings_without_quorum(history),
         "records with acks=all": f"{len(answers.writes) - with_acks_1:,}",
         "doubled by librdkafka": len(safety.doubled(history, LIBRDKAFKA)),
-        "lost with acks=1": f"{len(safety.lost(history, ACKS_1)):,} of {with_acks_1:,}",
+        "lost with acks=1": f"{lost} of {with_acks_1:,}",
         "transactions": _tally(answers.transactions.values()),
         "transaction markers that brokers left out (KAFKA-20734)": history.skipped_markers,
         "metadata changes": len(answers.changes),

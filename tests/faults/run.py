@@ -21,7 +21,7 @@ from tests.faults.history import LEDGER, PARTITIONS, TOPIC, History, Options
 from tests.faults.injection import Injector
 from tests.faults.operations import Operator
 from tests.faults.report import describe_event
-from tests.faults.schedule import BROKERS, CONTROLLERS, GROUPS, OPERATIONS, ROLES, Step
+from tests.faults.schedule import BROKERS, CONTROLLERS, GROUPS, OPERATIONS, ROLES, Step, latest_end
 from tests.kafka.lab import checks
 from tests.kafka.lab.load import read_all
 from yakt.errors import YaktError
@@ -60,7 +60,7 @@ async def _play(steps: Sequence[Step], cluster: Cluster, clients: Clients, histo
     operator = Operator(cluster, clients, injector)
     history.start = time.time()
     started = trio.current_time()
-    with trio.move_on_after(max((step.end for step in steps), default=0) + HEALING_S) as limit:
+    with trio.move_on_after(latest_end(steps) + HEALING_S) as limit:
         async with trio.open_nursery() as nursery:
             for step in steps:
                 await trio.sleep_until(started + step.start)

@@ -76,6 +76,15 @@ class Step(NamedTuple):
         return f"{self.start:g} {self.seconds:g} {self.kind} {self.target} {self.peer}".rstrip()
 
 
+def latest_end(steps: Sequence[Step]) -> float:
+    """When the steps are over, even if all those that stop a process have to take turns."""
+    queue_end = 0.0
+    for step in steps:
+        if step.kind in (*_STOPS, Kind.LOSE_TAIL, Kind.LOSE_DISK, Kind.ROLL):
+            queue_end = max(queue_end, step.start) + step.seconds
+    return max(queue_end, *(step.end for step in steps))
+
+
 def parse_steps(text: str) -> list[Step]:
     """Read steps as `str` writes them, one in each line. Raises ValueError."""
     steps = []

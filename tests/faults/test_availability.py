@@ -18,6 +18,7 @@ from tests.faults.history import Metadata
         "80 15 kill 1; 96 9 kill 2",
         "90 20 kill 12; 90 20 demote 11",
         "20 60 pause 11",
+        "80 60 cut 11 clients",
         "101 9 pause 11",
     ],
 )
@@ -54,6 +55,7 @@ def test_a_broker_may_be_fenced_if_its_heartbeats_cannot_arrive(steps, counted):
         ("20 80 block-port 11 all; 60 5 kill 1", False, False),
         ("20 80 hang-disk 11", False, True),
         ("20 80 cut 11 12", False, True),
+        ("20 80 cut 11 12; 20 80 cut 11 13", False, False),
         ("20 80 kill 11; 20 80 kill 12", False, False),
         ("20 80 kill 11; 20 80 kill 1; 20 80 kill 2", False, False),
         ("20 80 kill 11; 20 80 kill 1; 20 20 kill 2", False, True),
@@ -87,6 +89,19 @@ def test_nobody_can_replace_the_last_replica_in_sync_if_it_fails_again_before_th
     history = example("10 20 kill 12; 10 20 kill 13; 25 40 restart 11; 67 60 cut 11 all", outage=(20, 130))
     history.metadata.partitions["orders:0"].append(replace(IN_SYNC, since=20, isr=(11,)))
     assert not list(violations(history))
+
+
+def test_a_refused_removal_of_a_voter_excuses_no_fencing():
+    history = example("80 30 hang-syncs 1; 85 30 remove-voter 2")
+    history.events[1].had_no_effect = True
+    history.metadata.fencings = [(100, 11)]
+    assert list(violations(history)) == ["the healthy broker 11 was fenced at 100 s"]
+
+
+def test_a_broker_that_the_others_have_lost_may_be_demoted_but_not_fenced():
+    history = example("80 30 cut 12 11; 80 30 cut 13 11", dropped=True)
+    history.metadata.fencings = history.metadata.demotions = [(100, 11)]
+    assert list(violations(history)) == ["the healthy broker 11 was fenced at 100 s"]
 
 
 def test_a_short_outage_only_counts_and_one_that_never_ends_counts_until_the_end():

@@ -1,7 +1,7 @@
 import pytest
 
 from tests.faults.availability import OUTAGE_MAX_S
-from tests.faults.schedule import OPERATIONS, Kind, parse_steps, random_steps
+from tests.faults.schedule import OPERATIONS, Kind, latest_end, parse_steps, random_steps
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -14,6 +14,10 @@ def test_an_hour_has_every_kind_and_faults_that_overlap_and_last_long_enough_to_
     calm = [one.end - max(other.start for other in steps if other.start < one.end) for one in faults]
     assert sum(seconds > OUTAGE_MAX_S for seconds in calm) >= 10
     assert parse_steps("\n".join(map(str, steps))) == steps
+
+
+def test_the_faults_of_one_process_get_the_time_to_take_turns():
+    assert latest_end(parse_steps("5 200 pause 11\n10 200 kill 11\n10 300 cut 11 all")) == 405
 
 
 def test_a_seed_gives_the_same_steps_for_any_duration():

@@ -8,6 +8,7 @@ examples:
 """
 
 import argparse
+import inspect
 import subprocess
 import sys
 import tempfile
@@ -16,10 +17,12 @@ from collections import Counter
 from contextlib import nullcontext
 from pathlib import Path
 
+from tests.controller.model.broker import FAULTS
 from tests.controller.model.bugs import BUGS, planted
 from tests.controller.model.history import parse_history
 from tests.controller.model.losses import Loss
 from tests.controller.model.search import judge, lost_on_kafka, random_history, short_histories, shorten
+from tests.controller.model.world import World
 
 ROOT = Path(__file__).parents[3]
 
@@ -31,7 +34,7 @@ def main(arguments):
     kind = parser.add_mutually_exclusive_group()
     kind.add_argument("--histories", type=int, default=2000, metavar="N", help="run N random histories (default: 2000)")
     kind.add_argument("--exhaustive", type=int, metavar="N", help="run all sequences of up to N large steps")
-    kind.add_argument("--replay", type=parse_history, metavar="HISTORY", help="trace it, also under Kafka's rules")
+    kind.add_argument("--replay", type=checked_history, metavar="HISTORY", help="trace it, also under Kafka's rules")
     parser.add_argument("--seed", type=int, default=0, help="the seed of the first random history (default: 0)")
     parser.add_argument("--bug", choices=BUGS, metavar="NAME", help="plant a deliberate bug: %(choices)s")
     parser.add_argument("--release", metavar="COMMIT", help="test the controller of this commit, from 561dbd75 on")
@@ -44,6 +47,28 @@ def main(arguments):
         if options.exhaustive:
             return search(short_histories(options.exhaustive))
         return search(map(random_history, range(options.seed, options.seed + options.histories)))
+
+
+def checked_history(text):
+    """A history that somebody has typed."""
+    history = parse_history(text)
+    if not 1 <= history.setup.min_isr <= history.setup.replicas <= 3:
+        raise argparse.ArgumentTypeError("give at most 3 replicas, and a min_isr between 1 and their number")
+    ids = history.setup.broker_ids
+    numbers = {"self": [None], "broker": ids, "seconds": range(3601), "value": range(1, len(ids) + 1)}
+    allowed = dict.fromkeys(FAULTS, ids)
+    for name, method in inspect.getmembers(World, inspect.isfunction):
+        *_, parameter = inspect.signature(method).parameters
+        if parameter in numbers and not name.startswith("_"):
+            allowed[name] = numbers[parameter]
+    for step in history.steps:
+        if step.name not in allowed:
+            raise argparse.ArgumentTypeError(f"'{step}' is no step: choose from {', '.join(allowed)}")
+        if step.number not in allowed[step.name]:
+            first, last = allowed[step.name][0], allowed[step.name][-1]
+            wanted = "no number" if first is None else f"a number from {first} to {last}"
+            raise argparse.ArgumentTypeError(f"'{step}' takes {wanted}")
+    return history
 
 
 def run_on_release(commit, arguments):
