@@ -168,6 +168,7 @@ async def test_explain_shows_configs_and_broker_addresses_only_with_permission(n
     for told in ("unclean.leader.election.enable", "BROKER HEARTBEAT 11"):
         assert told in await explained("admin")
         assert told not in await explained("a")
+    assert "min.insync.replicas" not in await explained("a")
     await node.admin("BROKER HEARTBEAT 11")
     for told in ("min.insync.replicas", "host12"):
         assert told in await explained("admin")

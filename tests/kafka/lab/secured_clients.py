@@ -2,10 +2,12 @@
 
 import time
 from contextlib import closing
+from functools import partial
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition, admin
 
 from tests.kafka.lab.combined import HANGS_S
+from tests.support.polling import eventually
 
 ADMIN_PASSWORD = "franz"
 PLAIN_LOGIN = (
@@ -74,13 +76,9 @@ class Tenants:
         A broker that has just started may list too few. librdkafka then waits, or drops its requests to the others.
         So every broker is asked first.
         """
-        login = self._login("admin")
-        deadline = time.monotonic() + HANGS_S
-        for address in login["bootstrap.servers"].split(","):
-            client = admin.AdminClient({**login, "bootstrap.servers": address})
-            while len(client.list_topics(timeout=HANGS_S).brokers) < self._replication:
-                assert time.monotonic() < deadline
-                time.sleep(0.1)
+        for address in self._bootstrap.split(","):
+            client = admin.AdminClient({**self._login("admin"), "bootstrap.servers": address})
+            eventually(partial(client.list_topics, timeout=HANGS_S), lambda it: len(it.brokers) >= self._replication)
         return client
 
     def set_password(self, user):
