@@ -15,6 +15,7 @@ from tests.checked_load import CheckedLoad
 from tests.ops.backup.commands import start
 from tests.support.bad_days import ask_until
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
+from tests.support.polling import until
 from tests.support.releases import (
     RELEASES,
     SOURCES,
@@ -217,8 +218,7 @@ async def test_a_cluster_serves_while_it_is_upgraded_and_can_grow_afterwards(
                     await node.wait_until("down")
                     await load.wait_progress()
                     sources[node.id] = SOURCES
-                    cluster.start(node.id)
-                    await cluster.wait_serving(node.id)
+                    await start_and_connect(cluster, node)
                     await load.wait_progress()
                 if node is not third:  # a leader of each release, with a follower of the other
                     await restart_follower(cluster, load, leader=third, follower=node)
@@ -288,6 +288,14 @@ async def test_the_upgrade_can_be_taken_back(tmp_path: Path, tmp_path_factory: p
         await check_round(nodes, load)
     for node in nodes:
         assert "Traceback" not in node.log_path.read_text()
+
+
+async def start_and_connect(cluster: Cluster, node: NodeProcess) -> None:
+    """Without this node's vote, a transfer can elect the same leader again. The first release then never answers."""
+    logged = len(node.log_path.read_text())
+    cluster.start(node.id)
+    await cluster.wait_serving(node.id)
+    await until(lambda: node.log_path.read_text()[logged:], lambda text: text.count("peer reached") >= 2)
 
 
 async def restart_follower(cluster: Cluster, load: CheckedLoad, *, leader: NodeProcess, follower: NodeProcess) -> None:
