@@ -46,10 +46,15 @@ def test_a_cluster_survives_an_unreachable_broker_while_its_active_controller_ca
 
 
 @pytest.mark.before_release
-def test_the_same_seed_finds_the_faults_of_an_earlier_release(report):
-    text = report("--seed 32 --minutes 3 --commit 561dbd75")
-    assert "violation: the healthy broker" in text
-    assert "although it could have" in text
+def test_the_same_seed_finds_that_an_earlier_release_overlooks_an_unreachable_broker(report):
+    assert "although it could have" in report("--seed 32 --minutes 3 --commit 561dbd75")
+
+
+@pytest.mark.before_release
+def test_hanging_syncs_get_healthy_brokers_fenced_on_an_earlier_release(report):
+    """Not every hang strands the brokers at the old controller, so there are several."""
+    steps = ";".join(f"{start} 35 hang-syncs active" for start in range(5, 250, 50))
+    assert "violation: the healthy broker" in report("--commit 561dbd75", steps)
 
 
 @pytest.mark.before_release
