@@ -34,6 +34,14 @@ def test_the_advice_ends_the_outage_and_then_the_demotion(fault):
     assert fleet.leaders == [0, 1, 2]
 
 
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_degraded_leader_is_named_before_the_replicas_that_seem_healthy(fault):
+    fleet = Fleet(on=())
+    fleet.fail(0, fault)
+    fleet.run(20)
+    assert FAULTS[fault] in fleet.explain("t:0").splitlines()[1]
+
+
 def test_without_an_eligible_replica_no_command_is_offered_as_free_of_loss():
     fleet = Fleet(on=())
     fleet.fail(0, "cut off")

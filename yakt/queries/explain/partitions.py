@@ -73,9 +73,9 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
         all_ = "its only replica is" if count == 1 else f"all its {count} replicas are"
         yield Finding(f"{row.name} is led by broker {row.leader}, and {all_} in sync.")
     if row.leader != NO_LEADER:
-        yield from replicas
         suspects = list(degraded.of_partition(state, context, row))
         yield from suspects
+        yield from replicas
         yield from _leadership(state, context, row)
         yield from _unavailable(state, context, row, out)
         ready = [one for one in out if is_available(state, row, one)]
