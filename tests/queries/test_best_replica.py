@@ -142,3 +142,24 @@ def test_a_nodes_answer_fits_on_one_screen(has_elr):
     brokers.create("11,12,13", least=2)
     brokers.stop(11, 12, 13)
     assert sum(len(wrap_line(row, 80).splitlines()) for row in brokers.explain().splitlines()) < 24
+
+
+@pytest.mark.parametrize("is_registered", [False, True])
+@pytest.mark.parametrize(("has_elr", "asked"), [(False, 12), (True, 12), (True, 11)])
+def test_a_broker_is_not_to_be_started_before_the_warning_about_a_power_loss(has_elr, asked, is_registered):
+    brokers = Brokers(has_elr)
+    brokers.create("11,12", least=2)
+    brokers.stop(11, 12)
+    if not is_registered:
+        brokers.do(f"BROKER UNREGISTER {asked}")
+    advice = re.search(r"lost power.* records of t:0\..*(Start the broker|start it)", brokers.explain(asked), re.S)
+    assert advice, brokers.explain(asked)
+    assert "only then start broker 12" in brokers.explain()
+
+
+@pytest.mark.parametrize(("replicas", "stopped"), [("11", [11]), ("11,12", [11]), ("11,12", [11, 12])])
+def test_a_broker_whose_start_deletes_no_records_gets_no_warning(replicas, stopped):
+    brokers = Brokers(has_elr=False)
+    brokers.create(replicas)
+    brokers.stop(*stopped)
+    assert "lost power" not in brokers.explain(11)

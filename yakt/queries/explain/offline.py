@@ -48,8 +48,7 @@ def explain_offline(
 ) -> Iterator[Advice]:
     """The ways in which an offline partition can get a leader, the safest first. `replicas` has a line for each."""
     marked = emptied_replicas(row)
-    # Once all replicas have new directory ids, the controller disregards them.
-    barred = marked if len(marked) < len(row.replicas) else []
+    barred = _barred(row)
     alive = unclean_candidates(state, row)
     if context.takes_writes:  # Elsewhere, the controller may be Kafka's, which takes the replicas in their order.
         alive.sort(key=lambda one: one in row.adding)
@@ -77,7 +76,7 @@ def explain_offline(
     yield from replicas
     if not has_summary:
         yield from _who_may_lead(row, barred)
-    yield from _after_power_loss(state, row, barred)
+    yield from _after_power_loss(state, row)
     for member in awaited:
         if has_summary and troubles(state, row, member) == ["it is fenced"]:
             yield Lookup(f"EXPLAIN broker/{member}")
@@ -89,6 +88,12 @@ def explain_offline(
     yield from _absent(state, row, awaited, alive)
     if marked and not barred and not awaited:
         yield from _electing_any(row, _serving(state, row, marked))
+
+
+def _barred(row: PartitionRow) -> Sequence[int]:
+    """The replicas that are not elected because of new directory ids. Once all have one, the ids are disregarded."""
+    marked = emptied_replicas(row)
+    return marked if len(marked) < len(row.replicas) else []
 
 
 def _new_directory_ids(row: PartitionRow, marked: Sequence[int]) -> Finding:
@@ -146,15 +151,22 @@ def _who_may_lead(row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
             )
 
 
-def _after_power_loss(state: MetadataImage, row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
+def risky_last_leader(state: MetadataImage, row: PartitionRow) -> int | None:
+    """The last leader of an offline partition, if its return can make other replicas delete what it has lost."""
+    last = next(iter(row.isr or row.last_known_elr), None)
+    if last is None or last in _barred(row) or row.replicas == (last,) or was_registered_by_hand(state, last):
+        return None
+    return last
+
+
+def _after_power_loss(state: MetadataImage, row: PartitionRow) -> Iterator[Advice]:
     """The order of steps if the last leader has lost records. With or without ELR, it is the controller's last resort.
 
     The controller cannot know of that loss, so these steps must come before any advice to start the broker.
     """
-    last = next(iter(row.isr or row.last_known_elr), None)
-    others = [one for one in row.replicas if one != last]
-    if last is None or last in barred or not others or was_registered_by_hand(state, last):
+    if (last := risky_last_leader(state, row)) is None:
         return
+    others = [one for one in row.replicas if one != last]
     yield Finding(
         f"If the machine of broker {last} has crashed or lost power, that broker may lack acknowledged records, and "
         f"the other replicas delete them when it leads. To keep them, (1) stop broker {last}, or leave it stopped; "
