@@ -5,7 +5,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from tests.controller.disks import Brokers
+from tests.controller.disks import ALLOW_UNCLEAN, Brokers
 from tests.ops.brokers.descriptions import described
 from yakt.client.output import wrap_line
 from yakt.metadata.directories import LOST
@@ -162,4 +162,25 @@ def test_a_broker_whose_start_deletes_no_records_gets_no_warning(replicas, stopp
     brokers = Brokers(has_elr=False)
     brokers.create(replicas)
     brokers.stop(*stopped)
-    assert "lost power" not in brokers.explain(11)
+    assert "too early" not in brokers.explain(11)
+
+
+def test_the_advice_to_start_a_follower_warns_about_its_offline_partitions():
+    brokers = Brokers(has_elr=False)
+    brokers.create("13,12")
+    brokers.do("TOPIC CREATE other assignment=[[11,12]]")
+    brokers.stop(11, 12)
+    assert re.search(r"lost power, starting broker 12 .* of other:0\..*Start the broker", brokers.explain(), re.S)
+
+
+@pytest.mark.parametrize(("order", "leader"), [((12, 11), 12), ((11, 12), 11)])
+def test_a_stale_replica_that_would_be_elected_uncleanly_is_not_to_be_started_first(order, leader):
+    brokers = Brokers(has_elr=False)
+    brokers.create("11,12")
+    brokers.do(ALLOW_UNCLEAN)
+    brokers.stop(11, 12)
+    assert re.search(r"Unclean elections .* of t:0\..*Start the broker", brokers.explain(11), re.S)
+    assert "Unclean elections" not in brokers.explain(12)
+    assert "Safest: Broker 12 was in sync last. Bring it back" in brokers.explain()
+    brokers.start(*order)
+    assert brokers.row.leader == leader

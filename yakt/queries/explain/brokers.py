@@ -14,7 +14,7 @@ from yakt.queries.explain import degraded
 from yakt.queries.explain.advice import Advice, Finding, Lookup, duration
 from yakt.queries.explain.context import ExplainContext, RefusedBroker
 from yakt.queries.explain.names import first_names, partition_names
-from yakt.queries.explain.offline import risky_last_leader
+from yakt.queries.explain.offline import before_starting
 from yakt.queries.explain.reassigning import balancing, draining
 from yakt.queries.explain.replicas import (
     DIRECTORY_OFFLINE,
@@ -56,7 +56,7 @@ def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int
     if closed is None and not refusal and not holds_replicas:
         raise errors.unknown_broker(broker_id, state.end_offset, state.broker_ids())
     when = "" if closed is None else f": it was unregistered {context.describe_offset(closed.offset)}"
-    advice = [Finding(f"Broker {broker_id} is not registered{when}."), *_before_starting(state, context, broker_id)]
+    advice = [Finding(f"Broker {broker_id} is not registered{when}."), *before_starting(state, context, broker_id)]
     advice += [*refusal, *_replicas(state, context, broker_id)]
     if not refusal:
         advice += registering(state, context, broker_id)
@@ -66,17 +66,6 @@ def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int
             Lookup(f"PARTITION LIST broker={broker_id}"),
         ]
     return advice
-
-
-def _before_starting(state: MetadataImage, context: ExplainContext, broker_id: int) -> Iterator[Advice]:
-    """Warn if this broker's return can elect a last leader that has lost records. That may be another broker."""
-    offline = (row for rows in state.partition_table.counts.leaderless.values() for row in rows.values())
-    awaiting = (row for row in offline if broker_id in (*row.isr, *row.elr, *row.last_known_elr))
-    if risky := [row for row in awaiting if risky_last_leader(state, row) is not None]:
-        yield Finding(
-            "If a broker's machine has crashed or lost power, starting this broker too early can delete acknowledged "
-            f"records of {partition_names(context, risky)}. The explanation of each partition has the safe order."
-        )
 
 
 def _refusal(context: ExplainContext, refused: RefusedBroker) -> Iterator[Advice]:
@@ -117,7 +106,7 @@ def _registered(
             if config.key == DEMOTED and is_demoted(state, row.id):
                 yield Finding(f"It was demoted {context.describe_offset(config.offset)}.")
     if row.fenced:
-        yield from _before_starting(state, context, row.id)
+        yield from before_starting(state, context, row.id)
     yield from refusal
     if row.fenced and not refusal:
         yield from unfencing(state, context, row)

@@ -13,6 +13,7 @@ from yakt.metadata.rows import PartitionRow
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool
 from yakt.queries.explain.best_replica import bring_back, compare_replicas
 from yakt.queries.explain.context import ExplainContext
+from yakt.queries.explain.names import partition_names
 from yakt.queries.explain.replicas import (
     DIRECTORY_OFFLINE,
     is_available,
@@ -53,7 +54,7 @@ def explain_offline(
     if context.takes_writes:  # Elsewhere, the controller may be Kafka's, which takes the replicas in their order.
         alive.sort(key=lambda one: one in row.adding)
     automatic = []
-    if context.sees_configs(row.topic) and is_unclean_election_allowed(state, context.settings, row.topic):
+    if _allows_unclean_election(state, context, row):
         automatic.append(_automatic_election(context, row, alive, "any other replica" if barred else "any replica"))
     if context.replica_logs is not None:
         yield Finding(f"{row.name} has no leader, so it is offline.")
@@ -88,6 +89,37 @@ def explain_offline(
     yield from _absent(state, row, awaited, alive)
     if marked and not barred and not awaited:
         yield from _electing_any(row, _serving(state, row, marked))
+
+
+def before_starting(state: MetadataImage, context: ExplainContext, broker_id: int) -> Iterator[Advice]:
+    """Warn if the broker's return can give an offline partition a leader that lacks records.
+
+    After a power loss, that leader may be another broker: the last leader is elected when this one leaves the ELR.
+    """
+    if not context.sees_brokers:
+        return
+    awaiting: list[PartitionRow] = []
+    unclean: list[PartitionRow] = []
+    offline = (row for rows in state.partition_table.counts.leaderless.values() for row in rows.values())
+    for row in offline:
+        if broker_id not in row.replicas or len(row.replicas) == 1:
+            continue
+        if broker_id in (*row.isr, *row.elr, *row.last_known_elr):
+            if _risky_last_leader(state, row) is not None:
+                awaiting.append(row)
+        elif _allows_unclean_election(state, context, row):
+            unclean.append(row)
+    loss = f"starting broker {broker_id} too early can delete acknowledged records of"
+    if awaiting:
+        yield Finding(f"If a machine has crashed or lost power, {loss} {partition_names(context, awaiting)}.")
+    if unclean:
+        yield Finding(f"Unclean elections are enabled, so {loss} {partition_names(context, unclean)}.")
+    if awaiting or unclean:
+        yield Finding("The explanation of each partition says which broker to start first.")
+
+
+def _allows_unclean_election(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> bool:
+    return is_unclean_election_allowed(state, context.settings, row.topic) and context.sees_configs(row.topic)
 
 
 def _barred(row: PartitionRow) -> Sequence[int]:
@@ -151,7 +183,7 @@ def _who_may_lead(row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
             )
 
 
-def risky_last_leader(state: MetadataImage, row: PartitionRow) -> int | None:
+def _risky_last_leader(state: MetadataImage, row: PartitionRow) -> int | None:
     """The last leader of an offline partition, if its return can make other replicas delete what it has lost."""
     last = next(iter(row.isr or row.last_known_elr), None)
     if last is None or last in _barred(row) or row.replicas == (last,) or was_registered_by_hand(state, last):
@@ -164,7 +196,7 @@ def _after_power_loss(state: MetadataImage, row: PartitionRow) -> Iterator[Advic
 
     The controller cannot know of that loss, so these steps must come before any advice to start the broker.
     """
-    if (last := risky_last_leader(state, row)) is None:
+    if (last := _risky_last_leader(state, row)) is None:
         return
     others = [one for one in row.replicas if one != last]
     yield Finding(

@@ -17,7 +17,7 @@ from yakt.queries import what_if
 from yakt.queries.explain import degraded
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool, id_list
 from yakt.queries.explain.context import ExplainContext
-from yakt.queries.explain.offline import explain_offline, unflushed
+from yakt.queries.explain.offline import before_starting, explain_offline, unflushed
 from yakt.queries.explain.policies import explain_policies
 from yakt.queries.explain.reassigning import draining
 from yakt.queries.explain.replicas import (
@@ -197,6 +197,8 @@ def _unavailable(
     """The replicas that are out of sync because their brokers or directories are not available."""
     for member in out:
         broker, found = state.brokers.get(member), troubles(state, row, member)
+        if broker is None or broker.fenced:
+            yield from before_starting(state, context, member)
         if broker is not None and found == ["it is fenced"]:
             yield from unfencing(state, context, broker, "; then it can catch up with the leader")
         elif found:
