@@ -19,7 +19,7 @@ PARTS = {
     ),
     "brokers": _real("broker_configs broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"),
     "failures": _real("best_replica crash_detection damaged_batch demotion failures replaced_disks tolerated_failures"),
-    "faults": ("tests/faults/", *_real("skipped_markers")),
+    "faults": ("tests/faults/", "tests/controller/test_model.py", *_real("skipped_markers")),
     "degraded": ("tests/bench/",),
     "migrations": ("tests/ops/setup/", *_real("follow from_kafka kraft_version migration moves voters")),
     "restores": _real("backups restored_controllers restores way_back"),

@@ -33,8 +33,9 @@ def test_no_single_large_step_breaks_a_rule():
 
 
 @pytest.mark.slow
-def test_no_pair_of_large_steps_breaks_a_rule():
-    assert failures(short_histories(2)) == {}
+@pytest.mark.parametrize("length", [2, pytest.param(3, marks=pytest.mark.before_release)])
+def test_no_short_sequence_of_large_steps_breaks_a_rule(length):
+    assert failures(short_histories(length)) == {}
 
 
 @pytest.mark.parametrize(
@@ -87,6 +88,10 @@ EXAMPLES = {
     Loss.UNCLEAN_BESIDE_NEW_ID: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, new_id 11", "passes over"),
     Loss.LOST_DISKS: ("replicas=2 min_isr=1: stop 12, stop 11, wipe 11", "lose their disks"),
     Loss.ALL_IDS_NEW: ("replicas=2: stop 11, stop 12, new_id 11, wipe 12", "lose their disks"),
+    Loss.ALL_IDS_NEW_BESIDE_INTACT: (
+        "replicas=3 elr=1: stop 13, stop 12, stop 11, new_id 12, wipe 11, new_id 13",
+        "once all ids are new",
+    ),
 }
 """For each loss, a history, and words from its row in the manual."""
 
@@ -101,10 +106,13 @@ def test_each_admitted_loss_occurs_and_kafka_shares_it_as_declared(loss):
     assert (lost_on_kafka(history)[acks] > 0) == loss.is_shared
 
 
-def test_the_manual_lists_each_admitted_loss():
+@pytest.mark.parametrize("loss", Loss)
+def test_the_manual_says_of_each_admitted_loss_whether_it_affects_acks_all(loss):
+    text, words = EXAMPLES[loss]
     section = (DOCS / "broker-failures.md").read_text().split("## When acknowledged records can be lost")[1]
-    table = section.split("\n## ")[0]
-    assert [loss for loss, (_, words) in EXAMPLES.items() if words not in table] == []
+    [row] = [line for line in section.split("\n## ")[0].splitlines() if words in line]
+    is_admitted = "**lost**" in row.split("|")[2].lower()
+    assert is_admitted == (judge(parse_history(text)).losses[loss, "all"] > 0)
 
 
 def test_an_empty_disk_loses_records_only_under_kafkas_rules():
@@ -131,6 +139,9 @@ WITNESSES = {
     "election-in-failed-directory": "replicas=2: fail_directory 11",
     "isr-ignores-broker-epoch": (
         "replicas=2: delay 11, fence 12, repair 12, power_off 12, fence 12, cut 12, start 12, send 11, stop 11"
+    ),
+    "isr-ignores-partition-epoch": (
+        "replicas=2 min_isr=1: delay 11, fence 12, repair 12, retry 11, repair 11, cut 12, wait 48, deliver_copy 11"
     ),
     "elr-keeps-crashed": "replicas=2 elr=1: power_off 12, fence 12, stop 11, start 12",
     "elr-forgets-members": "replicas=2 elr=1: stop 12, stop 11, start 12, wait 4",

@@ -17,6 +17,7 @@ BUGS = {
     "election-during-catch-up": ("catch_up:CatchUps.delays_election", " or self.is_running(row, now)", ""),
     "election-in-failed-directory": ("heartbeats:heartbeat", "if failed and not (", "if False and not ("),
     "isr-ignores-broker-epoch": ("partitions:_check_isr_change", " or epoch not in (-1, broker.epoch)", ""),
+    "isr-ignores-partition-epoch": ("partitions:_check_isr_change", "epoch < row.partition_epoch", "epoch < 0"),
     "elr-keeps-crashed": ("eligible_leaders:find", " and member != failed", ""),
     "elr-forgets-members": ("eligible_leaders:find", "*row.elr, *row.isr", "*row.isr,"),
     "elr-at-min-isr": (_BUILDER + "_find_eligible_leaders", "< self._min_isr", "<= self._min_isr"),

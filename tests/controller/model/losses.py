@@ -34,6 +34,7 @@ class Loss(Enum):
     UNCLEAN_BESIDE_NEW_ID = False, "an unclean election passed over a replica with a new id"
     LOST_DISKS = True, "the replicas that were last in sync lost their records, so the operator elected another"
     ALL_IDS_NEW = True, "all replicas have new ids, and the last one in sync lost records"
+    ALL_IDS_NEW_BESIDE_INTACT = False, "all replicas have new ids, and an intact eligible one was passed over"
 
     def __init__(self, is_shared, description):
         self.is_shared = is_shared
@@ -50,6 +51,8 @@ class Promise(NamedTuple):
     """The followers that were outside an ISR under min ISR. They can rejoin it without the record."""
     has_old_min_isr: bool = False
     """Whether the ISR was too small for a min ISR of which the leader had not heard yet."""
+    isr: tuple = ()
+    """With acks=all, the ISR that the leader knew."""
 
 
 class Ledger:
@@ -78,7 +81,9 @@ class Ledger:
         unseen = () if known is versions[-1] else versions[versions.index(known) :]
         is_old = any(len(leader.row.isr) < metadata.min_isr for metadata in unseen)
         for record in records:
-            self.committed.setdefault(record, Promise(record, "all", leader.row.leader_epoch, (), is_old))
+            self.committed.setdefault(
+                record, Promise(record, "all", leader.row.leader_epoch, (), is_old, leader.row.isr)
+            )
 
     def note_destroyed(self, broker_id, records):
         self.destroyed[broker_id].update(records)
@@ -123,12 +128,13 @@ def _explain(promise, election, destroyed):
     if claim is Claim.LAST_LEADER and was_destroyed:
         return Loss.POWER_BESIDE_NEW_ID if election.passed_over else Loss.POWER
     if claim is Claim.ALL_IDS_NEW and was_destroyed:
-        return Loss.ALL_IDS_NEW
+        has_intact = any(promise.record not in destroyed[one] for one in election.passed_over)
+        return Loss.ALL_IDS_NEW_BESIDE_INTACT if has_intact else Loss.ALL_IDS_NEW
     if promise.acks == "1":
         return _explain_tail(promise, election)
     if promise.has_old_min_isr and claim in (Claim.ELIGIBLE, Claim.ALL_IDS_NEW):
         return Loss.RAISED_MIN_ISR_FENCED if election.cause is Cause.FAILURE else Loss.RAISED_MIN_ISR_DEMOTED
-    return Loss.STALE_REQUEST if election.joined_by_stale_request else None
+    return Loss.STALE_REQUEST if election.joined_by_stale_request and election.leader not in promise.isr else None
 
 
 def _explain_tail(promise, election):

@@ -2,6 +2,7 @@
 
 The referee keeps its own account of the eligible replicas, the last leader and the new directory ids, so a mistake in
 the controller's account cannot excuse itself. The referee does believe the ISR: a wrong one shows as a lost record.
+It also believes fencings and signs, so it does not notice if the controller briefly suspects a healthy broker.
 """
 
 from enum import Enum, auto
@@ -10,6 +11,7 @@ from typing import NamedTuple
 from tests.controller.model.history import ViolationError
 from yakt.metadata import commands as c
 from yakt.metadata.directories import LOST, UNASSIGNED
+from yakt.metadata.entities import Entity
 from yakt.metadata.records import NO_LEADER
 
 CATCH_UP_S = 50
@@ -106,6 +108,9 @@ class Referee:
         world = self.world
         before = self.row
         if isinstance(command, c.AlterPartitions):
+            [change] = command.changes
+            if (change.leader_epoch, change.partition_epoch) != (before.leader_epoch, before.partition_epoch):
+                raise ViolationError("an ISR change with an outdated epoch was accepted")
             for member in set(row.isr).difference(before.isr):
                 self._note_join(member, command)
         claim = None
@@ -196,7 +201,7 @@ class Referee:
             if command is not None or row.leader != row.replicas[0]:
                 raise ViolationError("a live leader was replaced without a reason")
             return Cause.PERIODIC
-        if isinstance(command, c.DemoteBroker | c.SetConfigs):
+        if _demotes(command, previous):
             return Cause.DEMOTE_COMMAND
         if enabled.isdisjoint(after.signs.get(previous, ())):
             return Cause.DEMOTION_JOB
@@ -248,6 +253,12 @@ class Referee:
         if self.world.setup.unclean or not old_ids or may_return:
             raise ViolationError("after healing, a partition stays offline")
         self.needed_operator = True
+
+
+def _demotes(command, broker_id):
+    if isinstance(command, c.SetConfigs):
+        return command.entity == Entity("broker", str(broker_id))
+    return command == c.DemoteBroker(broker_id)
 
 
 def _crashed(command):
