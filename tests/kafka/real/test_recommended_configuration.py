@@ -107,6 +107,10 @@ def test_the_feature_levels_are_those_that_kafka_gives_a_new_cluster(stage):
     assert levels == dict(mapping) | {"kraft.version": "0"}  # as for any static quorum
 
 
+def test_a_topic_without_a_replication_factor_gets_three_replicas(stage):
+    assert stage.cluster.ask("TOPIC CREATE by-default").pairs["replication"] == 3
+
+
 @pytest.mark.parametrize(
     ("client", "is_raised", "exposed"),
     [

@@ -79,6 +79,7 @@ def test_a_program_that_calls_main_is_not_forked_and_keeps_its_garbage_collector
         return len(forks)
 
     monkeypatch.setattr(command, "run_dev", count_forks)
+    monkeypatch.setattr(threading, "active_count", lambda: 1)
     frozen = gc.get_freeze_count()
     assert main(["dev", "--base-port=0"]) == 0
     assert gc.get_freeze_count() <= frozen

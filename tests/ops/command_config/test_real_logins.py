@@ -222,7 +222,8 @@ def test_a_file_is_accepted(yakt, name):
 @BEFORE_RELEASE
 @pytest.mark.parametrize("name", FOR_JAVA)
 def test_kafkas_tool_accepts_the_same_file(java, name):
-    assert "orders" in java(FILES[name])[1]
+    status, said = java(FILES[name])
+    assert (status, "orders" in said) == (0, True)
 
 
 def test_the_truststore_of_kafka_opts_applies_and_a_busy_endpoint_is_asked_again(kafka, either, monkeypatch):
