@@ -63,10 +63,9 @@ def _of_lineages(node: Statistics) -> Iterator[Reason]:
 
     Neither side can know which lineage the operator wants, so the advice prefers neither, and first says how to choose.
     """
-    has_leader = node.hears_leader or node.leader_id == node.me.id
     for other, lineage_id in sorted(node.verdicts.strangers.items()):
         state = "The two do not replicate from each other"
-        if has_leader and other in node.verdicts.serving_strangers:
+        if _has_leader(node) and other in node.verdicts.serving_strangers:
             state = "This is split brain: both have an active controller, and a write to one never reaches the other"
         yield Reason(
             ReasonCode.OTHER_LINEAGE,
@@ -76,6 +75,10 @@ def _of_lineages(node: Statistics) -> Iterator[Reason]:
             "node's metadata. If they are meant to be voters of this cluster, move their data directories away, "
             "start them, and make each a voter with QUORUM ENSURE id=ID",
         )
+
+
+def _has_leader(node: Statistics) -> bool:
+    return node.hears_leader or node.leader_id == node.me.id
 
 
 def _name(lineage_id: Uuid | None) -> str:
@@ -96,11 +99,14 @@ def _of_leaders(node: Statistics) -> Iterator[Reason]:
             "Only one of the two logs can be kept",
         )
     for other in (peer.key.id for peer in node.verdicts.other_disks if peer.claimed_epoch >= 0):
+        # Only a leader can replace a voter. If none can be elected, that directory may be the one to recover from.
+        then = "Keep its data directory, and ask again when the other voters have a leader"
+        if _has_leader(node):
+            then = f"Then move its data directory away, start it, and run QUORUM REPLACE id={other}"
         yield Reason(
             ReasonCode.FALSE_LEADER,
             f"node {other} claims to be the active controller, but its data directory is not the one that the quorum "
-            "knows for it, so it is ignored: stop it, list all voters in its `voters` setting, move its data "
-            f"directory away, start it, and run QUORUM REPLACE id={other}",
+            f"knows for it, so it is ignored: stop it, and list all voters in its `voters` setting. {then}",
         )
 
 
