@@ -100,21 +100,33 @@ def kafka_logs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="session")
-def kafka_tools() -> Iterator[Callable[[str], Tools]]:
+def started_tools() -> dict[str, Tools]:
+    return {}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def close_java_clients(started_tools):
+    """A client whose cluster is gone would use CPU time, and connect to later clusters at the same ports."""
+    yield
+    for tools in started_tools.values():
+        tools.close_clients()
+
+
+@pytest.fixture(scope="session")
+def kafka_tools(started_tools) -> Iterator[Callable[[str], Tools]]:
     """Kafka's tools of any release, each release in one JVM. Tests are skipped where Java or Kafka are missing."""
-    kept: dict[str, Tools] = {}
     with ExitStack() as stack:
 
         def of(version: str) -> Tools:
-            if version not in kept:
+            if version not in started_tools:
                 if shutil.which("javac") is None:
                     pytest.skip("a JDK is needed (Debian: apt-get install default-jdk-headless)")
                 try:
                     release = find_release(version, lambda line: None)
                 except ConfigError as exc:
                     pytest.skip(f"Kafka is not available: {'; '.join(exc.problems)}")
-                kept[version] = stack.enter_context(running_tools(with_class_data(release)))
-            return kept[version]
+                started_tools[version] = stack.enter_context(running_tools(with_class_data(release)))
+            return started_tools[version]
 
         yield of
 

@@ -1,6 +1,6 @@
 // Runs main classes one after another in this JVM, so that only the first has to wait for its start.
-// A request is a line of words in base64: the class, its standard input, its arguments. The response is three lines:
-// the exit status, and what the class wrote to standard output and standard error, in base64.
+// A request is a line of words in base64: the class, its standard input, its arguments. The response is four lines:
+// the exit status, what the class wrote to standard output and standard error, in base64, and whether a client still runs.
 // Kafka's programs exit through Kafka's class Exit, whose behaviour can be replaced. The shutdown hooks that
 // they register there run at the end of each program; one of them closes the producer, which sends its last records.
 
@@ -46,6 +46,12 @@ public class Tools {
             exception.getCause().printStackTrace();
             exit(1);
         }
+    }
+
+    // Some programs leave it to the JVM's exit to close their clients. Here, those would reconnect for ever.
+    static boolean hasOpenClient() {
+        return Thread.getAllStackTraces().keySet().stream().map(Thread::getName).anyMatch(
+            name -> name.matches("kafka-(admin-client|producer-network)-thread.*|consumer_background_thread.*"));
     }
 
     // Kafka 4.4 moved the class to another package, so it is found by name.
@@ -98,6 +104,7 @@ public class Tools {
             answers.println(status);
             answers.println(encoder.encodeToString(out.toByteArray()));
             answers.println(encoder.encodeToString(err.toByteArray()));
+            answers.println(hasOpenClient());
             answers.flush();
         }
     }

@@ -41,6 +41,7 @@ class Tools:
     def __init__(self, release: Release) -> None:
         self.release = release
         self._process: subprocess.Popen[str] | None = None
+        self._has_open_client = False
         self._lock = threading.Lock()
 
     def run(self, tool: str, *arguments: str, stdin: str = "") -> ToolResult:
@@ -56,9 +57,10 @@ class Tools:
                 words = (main, stdin, *arguments, *TIMEOUT_OPTIONS.get(tool, ()))
                 process.stdin.write(" ".join(base64.b64encode(word.encode()).decode() for word in words) + "\n")
                 process.stdin.flush()
-                status, out, err = (process.stdout.readline() for _ in range(3))
+                status, out, err, has_open_client = (process.stdout.readline() for _ in range(4))
             finally:
                 limit.cancel()
+            self._has_open_client = has_open_client == "true\n"
         assert status, f"{tool} {arguments} took more than {TOOL_S:g} s, or ended the JVM"
         return ToolResult(int(status), base64.b64decode(out).decode(), base64.b64decode(err).decode())
 
@@ -94,6 +96,12 @@ class Tools:
             outputs.append(done.stdout)
         raise AssertionError(f"{wanted!r} is in none of {outputs}")
 
+    def close_clients(self) -> None:
+        """End the JVM if a tool has left a client open in it, as kafka-transactions.sh does."""
+        if self._has_open_client:
+            self._has_open_client = False
+            self.end()
+
     def end(self) -> None:
         """End the JVM, if there is one."""
         if self._process is not None:
@@ -101,7 +109,7 @@ class Tools:
                 self._process.kill()
 
     def _running(self) -> "subprocess.Popen[str]":
-        """The JVM. It is started when it is first needed, and again after a tool has timed out."""
+        """The JVM. It is started when it is first needed, and again after a tool has hung or left a client open."""
         if self._process is None or self._process.poll() is not None:
             self.end()
             self._process = subprocess.Popen(
