@@ -60,12 +60,18 @@ def test_a_false_leader_keeps_its_data_until_a_leader_can_replace_it():
 
     cluster = ScriptedCluster()
     cluster.run("cluster 3\nstart\nrun 500ms\npropose 1 4\nrun 50ms\ncrash 3\ncrash 1\nrun 1s")
+    committed = list(cluster.nodes[2].disk.batches)
     cluster.run("configure 1 1\nforget_commits\nrestart 1 wiped_alone\nunname 1\nhello 1 -> 2")
     cluster.run("cut 2 -> 1\nsend 1 -> 2 BeginQuorumEpoch epoch=7 leader_id=1")
     assert "Keep its data directory" in advice()
     assert "QUORUM REPLACE" not in advice()
     cluster.run("crash 1\nheal\nforget_commits\nrestart 3\nrun 2s")
     assert "QUORUM REPLACE id=1" in advice()
+    leader = cluster.nodes[2].core.statistics(cluster.now).leader_id
+    cluster.run("configure 1 1 2 3\nrestart 1 wiped\nrun 1s")
+    cluster.run(f"remove {leader} 1\nrun 500ms\nadd {leader} 1\nrun 500ms\nexpect 1 observer=False voters=1,2,3")
+    assert codes_at(cluster, 2) == []
+    assert all(node.disk.batches[: len(committed)] == committed for node in cluster.nodes.values())
 
 
 def test_a_leader_with_a_damaged_snapshot_hands_over():

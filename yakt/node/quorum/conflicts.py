@@ -100,7 +100,7 @@ def _of_leaders(node: Statistics) -> Iterator[Reason]:
         )
     for other in (peer.key.id for peer in node.verdicts.other_disks if peer.claimed_epoch >= 0):
         # Only a leader can replace a voter. If none can be elected, that directory may be the one to recover from.
-        then = "Keep its data directory, and ask again when the other voters have a leader"
+        then = f"Keep its data directory, and ask node {me} again once a leader is elected"
         if _has_leader(node):
             then = f"Then move its data directory away, start it, and run QUORUM REPLACE id={other}"
         yield Reason(

@@ -2,6 +2,7 @@
 
 import shlex
 from collections.abc import Iterator, Sequence
+from functools import cache, partial
 
 from yakt.controller.leader_election import choose_unclean
 from yakt.controller.replaced_disks import emptied_replicas
@@ -54,7 +55,7 @@ def explain_offline(
     if context.takes_writes:  # Elsewhere, the controller may be Kafka's, which takes the replicas in their order.
         alive.sort(key=lambda one: one in row.adding)
     automatic = []
-    if _allows_unclean_election(state, context, row):
+    if _allows_unclean_election(state, context, row.topic):
         automatic.append(_automatic_election(context, row, alive, "any other replica" if barred else "any replica"))
     if context.replica_logs is not None:
         yield Finding(f"{row.name} has no leader, so it is offline.")
@@ -98,6 +99,7 @@ def before_starting(state: MetadataImage, context: ExplainContext, broker_id: in
     """
     if not context.sees_brokers:
         return
+    allows_unclean_election = cache(partial(_allows_unclean_election, state, context))
     awaiting: list[PartitionRow] = []
     unclean: list[PartitionRow] = []
     offline = (row for rows in state.partition_table.counts.leaderless.values() for row in rows.values())
@@ -107,7 +109,7 @@ def before_starting(state: MetadataImage, context: ExplainContext, broker_id: in
         if broker_id in (*row.isr, *row.elr, *row.last_known_elr):
             if _risky_last_leader(state, row) is not None:
                 awaiting.append(row)
-        elif _allows_unclean_election(state, context, row):
+        elif allows_unclean_election(row.topic):
             unclean.append(row)
     loss = f"starting broker {broker_id} too early can delete acknowledged records of"
     if awaiting:
@@ -115,11 +117,11 @@ def before_starting(state: MetadataImage, context: ExplainContext, broker_id: in
     if unclean:
         yield Finding(f"Unclean elections are enabled, so {loss} {partition_names(context, unclean)}.")
     if awaiting or unclean:
-        yield Finding("The explanation of each partition says which broker to start first.")
+        yield Finding("To see which broker to start first, run yakt explain for each of these partitions.")
 
 
-def _allows_unclean_election(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> bool:
-    return is_unclean_election_allowed(state, context.settings, row.topic) and context.sees_configs(row.topic)
+def _allows_unclean_election(state: MetadataImage, context: ExplainContext, topic: str) -> bool:
+    return context.sees_configs(topic) and is_unclean_election_allowed(state, context.settings, topic)
 
 
 def _barred(row: PartitionRow) -> Sequence[int]:
