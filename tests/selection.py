@@ -34,11 +34,11 @@ _SHARING = (
 _LONG = (
     "tests/faults/test_command.py",
     "tests/lab/broker/both/",
-    "tests/docs/test_pages.py",
     "tests/test_versions.py",
     "tests/tools/chart/test_releases.py",
     "tests/bench/",
     _REAL,
+    "tests/docs/test_pages.py",  # Beside the JVMs of the first two units, its brokers would get too little CPU time.
     "tests/cluster/",
     "tests/ops/backup/",
 )

@@ -10,7 +10,9 @@ import attrs
 import pytest
 
 from tests.docs.typist import Step, Typist, steps_of
+from tests.kafka.lab.class_data import write_java_home
 from tests.support.releases import RELEASES, released_pages, releases_since
+from yakt.lab.dev.releases import find_release
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 
@@ -100,10 +102,14 @@ def test_page_of_an_earlier_release(steps: list[Step], typist: Typist) -> None:
 
 def type_all(steps: list[Step], typist: Typist) -> None:
     words = {word for step in steps for word in step.text.replace("|", " ").split()}
-    words |= {"java", "mvn"} if "--brokers" in words else set()
+    has_brokers = any("dev --brokers" in step.text for step in steps)
+    words |= {"java", "mvn"} if has_brokers else set()
     missing = [package for program, package in PROGRAMS.items() if program in words and shutil.which(program) is None]
     if missing:
         pytest.skip(f"the page needs {', '.join(missing)}")
+    if has_brokers:
+        home = write_java_home(find_release(None, print), typist.directory.parent / "java")
+        typist.type(Step(f"export JAVA_HOME={home}", ()))
     if not any(step.text.startswith(("tools/yakt dev", "tools/yakt serve")) for step in steps):
         typist.type(DEV)
     for step in steps:

@@ -126,7 +126,7 @@ class Typist:
     """Somebody at several terminals, all in `directory`."""
 
     def __init__(self, directory: Path, environment: dict[str, str]) -> None:
-        self._directory = directory
+        self.directory = directory
         # Importing readline exports COLUMNS and LINES to the workers of pytest. They would override a terminal's size.
         self._environment = {name: value for name, value in environment.items() if name not in ("COLUMNS", "LINES")}
         self._terminals: dict[pexpect.spawn[str], str] = {}
@@ -173,7 +173,7 @@ class Typist:
 
     def _open(self, command: str) -> "pexpect.spawn[str]":
         return pexpect.spawn(
-            "bash", ["-c", command], cwd=str(self._directory), env=self._environment,  # type: ignore[arg-type]
+            "bash", ["-c", command], cwd=str(self.directory), env=self._environment,  # type: ignore[arg-type]
             encoding="utf-8", timeout=COMMAND_S, dimensions=(50, 250),
             preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # a job in the background ignores Ctrl-C
         )  # fmt: skip
@@ -200,7 +200,7 @@ class Typist:
     def _export(self, command: str) -> None:
         done = subprocess.run(
             ["bash", "-c", f"{command} && env -0"],
-            cwd=self._directory, env=self._environment, stdout=subprocess.PIPE, text=True, timeout=COMMAND_S,
+            cwd=self.directory, env=self._environment, stdout=subprocess.PIPE, text=True, timeout=COMMAND_S,
             check=True,
         )  # fmt: skip
         self._environment = dict(item.split("=", 1) for item in done.stdout.split("\0") if item)
@@ -213,7 +213,7 @@ class Typist:
     def _run_in_pipe(self, step: Step) -> tuple[int, str]:
         done = subprocess.run(
             ["bash", "-o", "pipefail", "-c", step.text],
-            cwd=self._directory, env=self._environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+            cwd=self.directory, env=self._environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, text=True, errors="replace", timeout=COMMAND_S, check=False,
         )  # fmt: skip
         return done.returncode, done.stdout

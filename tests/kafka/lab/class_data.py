@@ -7,6 +7,7 @@ of start times must not use one, because Kafka's own scripts do not.
 import fcntl
 import os
 import re
+import shlex
 import subprocess
 import tempfile
 import zlib
@@ -56,6 +57,15 @@ def with_class_data(release: Release) -> Release:
                 # A truncated archive crashes Java, so only a complete one gets the name.
                 _build(release, Path(scratch)).rename(archive)
     return _with_option(release, f"-XX:SharedArchiveFile={archive}")
+
+
+def write_java_home(release, directory):
+    """Return a `JAVA_HOME` whose Java uses the release's archive, for programs that build their own command lines."""
+    java = directory / "bin" / "java"
+    java.parent.mkdir(parents=True)
+    java.write_text(f'#!/bin/sh\nexec {shlex.join([release.java, with_class_data(release).option])} "$@"\n')
+    java.chmod(0o700)
+    return directory
 
 
 def _with_option(release, option):
