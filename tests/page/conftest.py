@@ -8,7 +8,8 @@ import pytest
 
 pytest.importorskip("hypercorn")
 api = pytest.importorskip("playwright.sync_api")
-CHROMIUM = shutil.which("chromium")
+CHROMIUM = shutil.which("chromium-headless-shell") or shutil.which("chromium")
+"""Both have the same engine. The full browser also builds an invisible window for each test, which takes seconds."""
 ARGUMENTS = [
     "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
     "--disable-component-update", "--disable-sync",
@@ -22,7 +23,7 @@ def browser() -> "Iterator[api.Browser]":
     Playwright keeps an asyncio loop running in this thread. It must end before other tests call `asyncio.run`.
     """
     if CHROMIUM is None:
-        pytest.skip("no chromium on this machine: apt-get install chromium")
+        pytest.skip("no chromium on this machine: apt-get install chromium-headless-shell")
     with api.sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=ARGUMENTS, timeout=120_000)
         yield browser
