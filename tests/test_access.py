@@ -177,13 +177,19 @@ def test_every_command_is_in_the_matrix_and_declares_its_permission() -> None:
     assert shown == ROW_NEEDS.keys()
 
 
+@pytest.fixture(scope="module")
+def certs_of_all_users(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("certs")
+    make_authority(directory)
+    make_certificates(directory, {1: ["127.0.0.1"]}, ["admin", "somebody", *map(user_of, NEEDS)])
+    return directory
+
+
 @pytest.mark.slow
+@pytest.mark.parametrize("quarter", range(4))  # All commands need about 300 logins, too many for one deadline.
 @pytest.mark.parametrize("how", ["password", "certificate"])
-async def test_lines(how: str, tmp_path: Path) -> None:
-    if how == "certificate":
-        make_authority(tmp_path)
-        make_certificates(tmp_path, {1: ["127.0.0.1"]}, ["admin", "somebody", *map(user_of, NEEDS)])
-    async with closed_node(tmp_path if how == "certificate" else None) as (_, server):
+async def test_lines(how: str, quarter: int, certs_of_all_users: Path) -> None:
+    async with closed_node(certs_of_all_users if how == "certificate" else None) as (_, server):
 
         async def code(user: str, line: str) -> str:
             """OK, or the code of the refusal."""
@@ -193,7 +199,7 @@ async def test_lines(how: str, tmp_path: Path) -> None:
             return end[2] if end[1] == "ERR" else end[1]
 
         wrong = []
-        for name, (words, need) in COMMAND_ROWS.items():
+        for name, (words, need) in list(COMMAND_ROWS.items())[quarter::4]:
             line = f"{name} {words}"
             found = {user: await code(user, line) for user in ("", "somebody", user_of(need), "admin")}
             if name == "AUTH":
