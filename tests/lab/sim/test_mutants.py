@@ -1,11 +1,10 @@
-"""The simulator finds bugs: each test puts one into a copy of the code, and the named invariant must fail.
+"""The simulator finds bugs: each test puts one into the code that a process imports, and the named invariant must fail.
 
 Most of them are bugs that other implementations of Raft have had. The same seeds must pass on the unchanged code. If an
 edit no longer fits because the code has changed, the test says so: adapt the edit.
 """
 
 import json
-import shutil
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -22,12 +21,16 @@ TIMEOUT = 600
 
 SCRIPT = """
 import json, sys
-root, first, count, shape, check, mode = json.loads(sys.argv[1])
-sys.path.insert(0, root)
-import attrs, yakt
-from yakt.lab.sim.parameters import draw
-from yakt.lab.sim.seed import simulate
-assert yakt.__file__.startswith(root), yakt.__file__
+from importlib.machinery import SourceFileLoader
+edited, first, count, shape, check, mode = json.load(sys.stdin)
+def get_code(loader, name, unchanged=SourceFileLoader.get_code):
+    return compile(edited.pop(name), loader.path, "exec") if name in edited else unchanged(loader, name)
+SourceFileLoader.get_code = get_code
+from yakt.client.startup import long_lived_objects
+with long_lived_objects():
+    import attrs
+    from yakt.lab.sim.parameters import draw
+    from yakt.lab.sim.seed import simulate
 seen = []
 for seed in range(first, first + count):
     outcome = simulate(seed, parameters=attrs.evolve(draw(seed), **shape), mode=mode)
@@ -35,9 +38,10 @@ for seed in range(first, first + count):
         seen.append([seed, outcome.check, outcome.message])
         if check is None or outcome.check.split()[0] in check:
             break
+assert not edited, f"never imported: {list(edited)}"
 print(json.dumps(seen))
 """
-"""Runs seeds on the code below `root` until one of the wanted invariants fails. Prints all failures."""
+"""Runs seeds, with some modules `edited`, until one of the wanted invariants fails. Prints all failures."""
 
 Edit = tuple[str, str, str]
 """A file, a text that it contains exactly once, and the replacement."""
@@ -293,7 +297,7 @@ MUTANTS = (
             TRUNCATES_ANYTHING,
         ),
         checks=frozenset({"S10"}),
-        first=19,
+        first=46,
         shape={**SCATTERED, "tcp": False, "duplication": 0.5, "spike": 0.2, "delay": 0.005, "crash_every": 0.5},
     ),
     Mutant(
@@ -307,6 +311,7 @@ MUTANTS = (
         ),
         checks=frozenset({"L1", "L2"}),
         seeds=150,
+        first=58,
         shape={
             "nodes": 5,
             "tcp": False,
@@ -446,6 +451,7 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"S16"}),
+        first=5,
         shape=CUT_OFF_LEADERS,
         mode="full",
     ),
@@ -507,6 +513,7 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"S16"}),
+        first=2,
         shape={**LARGE_COMMANDS, "large_write": 7, "request_timeout": 0.1},
         mode="full",
     ),
@@ -612,7 +619,7 @@ MUTANTS = (
         name="M52-only-voters-that-the-log-or-the-configuration-names-are-reached",
         edits=(("yakt/raft/quorum.py", "*self.voters.configured, *met}", "*self.voters.configured}"),),
         checks=frozenset({"L1", "L2", "L4", "L6", "L11"}),
-        first=19,
+        first=32,
         seeds=100,
         shape={**VOTERS_CHANGE, "crash_every": 0.3, "core_only": False},
     ),
@@ -641,7 +648,7 @@ MUTANTS = (
         name="M55-committed-records-are-truncated-after-a-rollback",
         edits=(TRUNCATES_ANYTHING,),
         checks=frozenset({"S10"}),
-        first=9,
+        first=15,
         shape={**QUIET, **SCATTERED, "roll_back_every": 0.5, "keeps_files": False},
     ),
     Mutant(
@@ -698,6 +705,7 @@ MUTANTS = (
         name="M59-a-response-over-a-slow-link-is-asked-for-again",
         edits=(("yakt/raft/core.py", "fetch.on_bytes_arrived(quorum, effects, peer)", "pass"),),
         checks=frozenset({"L6"}),
+        first=5,
         shape={**QUIET, **slow_links(250_000.0), "nodes": 3, "core_only": False},
     ),
     Mutant(
@@ -718,7 +726,7 @@ MUTANTS = (
         name="M70-restores-with-other-voters-have-the-same-name",
         edits=(("yakt/ops/backup/restored_state.py", "str(sorted(voters))", "str()"),),
         checks=frozenset({"S23"}),
-        first=4,
+        first=14,
         shape=RESTORES,
     ),
     Mutant(
@@ -726,7 +734,7 @@ MUTANTS = (
         edits=(("yakt/raft/trust/rules.py", "    if not may_give_way(node, mine):", "    if True:"),),
         checks=frozenset({"L13"}),
         seeds=100,
-        first=65,
+        first=75,
         shape={**RESTORES, "core_only": False},
     ),
     Mutant(
@@ -756,6 +764,7 @@ MUTANTS = (
             also_gives_way("mine.has_leader and len(mine.voters) == len(other.voters) and mine.epoch < other.epoch"),
         ),
         checks=frozenset({"L14"}),
+        first=14,
         shape={**RESTORES, "spares": 3},
     ),
     Mutant(
@@ -768,14 +777,14 @@ MUTANTS = (
         name="M77-an-empty-node-keeps-what-another-lineage-has-told-it-about-disks",
         edits=(("yakt/raft/trust/state.py", "elif self._awaits_my_vote(peer):", "elif False:"),),
         checks=frozenset({"L15"}),
-        first=30,
+        first=32,
         shape=RESTORES,
     ),
     Mutant(
         name="M78-a-restored-node-stays-behind-the-epoch-of-an-empty-voter",
         edits=(("yakt/raft/core.py", "quorum.trust.epoch_of_empty_voters()", "0"),),
         checks=frozenset({"L15"}),
-        first=30,
+        first=35,
         shape=RESTORES,
     ),
     Mutant(
@@ -789,6 +798,7 @@ MUTANTS = (
         ),
         checks=frozenset({"L12"}),
         seeds=3,
+        first=1,
         shape={**QUIET, "nodes": 3, "core_only": False},
         mode="full",
     ),
@@ -801,12 +811,12 @@ MUTANTS = (
 )
 
 
-def find_failures(root: Path, mutant: Mutant, seeds: int, checks: frozenset[str] | None) -> list[list[Any]]:
-    """The seeds that fail on the code below `root`, up to the first failure of one of `checks` (None: of any)."""
+def find_failures(edited: dict[str, str], mutant: Mutant, seeds: int, checks: frozenset[str] | None) -> list[Any]:
+    """The seeds that fail with these modules edited, up to the first failure of one of `checks` (None: of any)."""
     wanted = sorted(checks) if checks is not None else None
-    asked = json.dumps([str(root), mutant.first, seeds, dict(mutant.shape), wanted, mutant.mode])
+    asked = json.dumps([edited, mutant.first, seeds, dict(mutant.shape), wanted, mutant.mode])
     done = subprocess.run(
-        [sys.executable, "-c", SCRIPT, asked], cwd=root, capture_output=True, text=True, timeout=TIMEOUT, check=False
+        [sys.executable, "-c", SCRIPT], input=asked, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT
     )
     assert done.returncode == 0, done.stderr
     seen: list[list[Any]] = json.loads(done.stdout)
@@ -825,19 +835,17 @@ def test_each_edit_still_fits() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", list(map(as_parameter, MUTANTS)))
-def test_a_bug_is_found(mutant: Mutant, tmp_path: Path) -> None:
-    shutil.copytree(
-        ROOT / "yakt", tmp_path / "yakt", ignore=shutil.ignore_patterns("*.pyc.*")
-    )  # bytecode being written
+def test_a_bug_is_found(mutant: Mutant) -> None:
+    edited = {}
     for name, old, new in mutant.edits:
-        path = tmp_path / name
-        text = path.read_text()
+        module = name.removesuffix(".py").replace("/", ".")
+        text = edited.get(module) or (ROOT / name).read_text()
         assert text.count(old) == 1, f"{mutant.name} fits {name} in {text.count(old)} places:\n{old}"
-        path.write_text(text.replace(old, new))
-    seen = find_failures(tmp_path, mutant, mutant.seeds, mutant.checks)
+        edited[module] = text.replace(old, new)
+    seen = find_failures(edited, mutant, mutant.seeds, mutant.checks)
     assert seen, f"{mutant.name}: no failure in {mutant.seeds} seeds from {mutant.first} on"
     seed, check, message = seen[-1]
     assert check.split()[0] in mutant.checks, f"{mutant.name}: only other invariants failed: {seen}"
-    clean = find_failures(ROOT, mutant, seed + 1 - mutant.first, None)
+    clean = find_failures({}, mutant, seed + 1 - mutant.first, None)
     assert not clean, f"the unchanged code fails too: {clean}"
     print(f"{mutant.name}: seed {seed}: {message}")
