@@ -6,7 +6,7 @@ import signal
 import sys
 import tarfile
 from collections.abc import Awaitable, Callable, Generator, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -18,7 +18,9 @@ import trio
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.tools import Tools, running_tools
 from tests.support.archives import ONLY_DATA
+from tests.support.forks import SERVERS
 from yakt.errors import ConfigError
+from yakt.lab.dev import processes
 from yakt.lab.dev.releases import find_release
 from yakt.ops.setup.certs import make_authority, make_certificates
 
@@ -45,6 +47,18 @@ hypothesis.settings.register_profile(
 )
 hypothesis.settings.load_profile("yakt")
 
+_WITHOUT_FORKS = (
+    "tests/bench/",
+    "tests/cluster/test_cluster.py",
+    "tests/faults/",
+    "tests/lab/bench/",
+    "tests/lab/dev/",
+    "tests/server/test_serve.py",
+    "tests/server/test_tls.py",
+    "tests/soak/",
+)
+"""These test or measure the processes themselves, so each of their nodes is a new interpreter, as it is for users."""
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the option `--rewrite`, for tests that compare with a transcript."""
@@ -67,6 +81,18 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if isinstance(exc, BaseExceptionGroup) and exc.subgroup(KeyboardInterrupt) is not None:
         item.session.shouldstop = "interrupted"
     return (yield)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    SERVERS.is_enabled = sys.platform == "linux" and not item.nodeid.startswith(_WITHOUT_FORKS)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _forked_nodes():
+    with closing(SERVERS), pytest.MonkeyPatch.context() as patch:
+        patch.setattr(processes, "subprocess", SERVERS)
+        yield
 
 
 def _run_by_its_clock(test: pytest.Function, work: Callable[[], Awaitable[None]], **options: Any) -> None:

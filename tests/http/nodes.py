@@ -12,6 +12,7 @@ from typing import Any
 
 import attrs
 
+from tests.support.forks import Fork
 from tests.support.polling import eventually
 from yakt.config.settings import Config
 from yakt.lab.bench import cluster as bench_cluster
@@ -88,7 +89,9 @@ class Node:
     def signal(self, number: signal.Signals) -> None:
         """Send a signal to the process. After SIGSTOP, return once it has stopped."""
         self.child.signal(number)
-        if number is signal.SIGSTOP:
+        if number is signal.SIGSTOP and isinstance(self.child.process, Fork):  # only its parent could wait for it
+            eventually(Path(f"/proc/{self.child.process.pid}/status").read_text, lambda text: "(stopped)" in text)
+        elif number is signal.SIGSTOP:
             os.waitid(os.P_PID, self.child.process.pid, os.WSTOPPED)
 
     def kill(self) -> None:

@@ -1,10 +1,14 @@
 """`yakt snapshot` and `yakt recover` as processes, beside a cluster of real nodes."""
 
+import os
 import shutil
+import signal
 from pathlib import Path
+from subprocess import DEVNULL, PIPE, STDOUT
 
 import trio
 
+from tests.support.forks import SERVERS
 from yakt.lab.dev.cluster import Cluster, NodeProcess
 from yakt.lab.dev.configs import format_config
 from yakt.lab.dev.own_command import yakt_command
@@ -12,9 +16,16 @@ from yakt.lab.dev.own_command import yakt_command
 
 async def yakt(*words: str, status: int = 0) -> str:
     """Run the command as a process; what it printed."""
-    done = await trio.run_process(yakt_command(*words), capture_stdout=True, capture_stderr=True, check=False)
-    said = (done.stdout + done.stderr).decode()
-    assert done.returncode == status, said
+    process = SERVERS.Popen(yakt_command(*words), stdin=DEVNULL, stdout=PIPE, stderr=STDOUT)
+    try:
+        async with trio.lowlevel.FdStream(os.dup(process.stdout.fileno())) as output:
+            said = b"".join([chunk async for chunk in output]).decode()
+        await trio.to_thread.run_sync(process.wait)
+    finally:
+        process.stdout.close()
+        process.send_signal(signal.SIGKILL)
+        process.wait()
+    assert process.returncode == status, said
     return said
 
 
