@@ -45,7 +45,6 @@ def fork_on_request(control):
 def run(request, output):
     """Do what `python -m` would in a new session. The interpreter then exits as usual, and waits for its threads."""
     os.setsid()
-    set_death_signal()
     with open(os.devnull) as nothing:
         for standard, descriptor in enumerate((nothing.fileno(), output, output)):
             os.dup2(descriptor, standard)
@@ -59,12 +58,15 @@ def run(request, output):
 
 
 def main():
+    server = os.getpid()
     with long_lived_objects():
         for module in MODULES:
             import_module(f"yakt.{module}")
     with socket.socket(fileno=os.dup(0)) as control:
         request, output = fork_on_request(control)
-    run(request, output)
+    set_death_signal()
+    if os.getppid() == server:  # or the server has ended before the signal was set
+        run(request, output)
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ def server_of(node):
     return Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(")")[2].split()[1]
 
 
-async def test_running_nodes_have_different_servers_and_a_restart_needs_no_new_one(tmp_path):
+async def test_neither_two_nodes_nor_two_lives_of_one_share_the_hash_seed_of_a_server(tmp_path):
     async with real_cluster(tmp_path, 3) as cluster:
         first = cluster.node(1)
         assert isinstance(first.process, Fork)
@@ -42,7 +42,7 @@ async def test_running_nodes_have_different_servers_and_a_restart_needs_no_new_o
         cluster.start(1)
         await cluster.wait_serving(1)
         await ok(first, "PING")
-        assert set(map(server_of, cluster.nodes.values())) == servers
+        assert server_of(first) not in servers
     assert [node.process.returncode for node in cluster.nodes.values()] == [0, 0, 0]
 
 
@@ -62,10 +62,22 @@ def test_a_command_gets_the_current_directory_and_environment(servers, tmp_path,
     assert status == 2
 
 
+def test_a_server_that_fails_shows_why_and_is_replaced(servers, tmp_path, monkeypatch):
+    (tmp_path / "trio.py").write_text("raise ImportError('broken on purpose')")
+    with monkeypatch.context() as patch:
+        patch.setenv("PYTHONPATH", str(tmp_path))
+        process = servers.Popen(yakt_command("--version"))
+    with process.stdout, pytest.raises(AssertionError, match="broken on purpose"):
+        process.wait()
+    process = servers.Popen(yakt_command("--help"))
+    with process.stdout:
+        assert process.wait() == 0
+
+
 def test_a_paused_node_ends_with_the_tests(servers, tmp_path):
     [config] = dev_configs(tmp_path, nodes=1, base_port=0)
     (tmp_path / "node.toml").write_text(format_config(config))
-    process = servers.Popen(yakt_command("serve", str(tmp_path / "node.toml")))
+    process = servers.Popen(yakt_command("serve", tmp_path / "node.toml"))
     with process.stdout:
         pid = process.pid
         process.send_signal(signal.SIGSTOP)
