@@ -31,6 +31,7 @@ from tests.repair.processes import (
 from tests.support.bad_days import logged
 from tests.support.cluster import HANGS_S, ask, leader_of, ok
 from tests.support.failing_disk import OTHER_DISK_ERRORS
+from tests.support.polling import until
 from tests.support.releases import SOURCES, check_out, run_release
 from yakt.client import open_client
 from yakt.config.settings import TlsConfig
@@ -199,6 +200,10 @@ async def test_leaders_that_are_killed_and_damaged_under_load_lose_no_write(thre
             await client.ask("CONFIG SET", f"client-metrics/load-{number}", values={"metrics": "m" * 200})
             acknowledged.append(number)
 
+    async def wait_for_writes(count):
+        before = len(acknowledged)
+        await until(lambda: len(acknowledged) >= before + count)
+
     async with copy_of(three, tmp_path) as cluster:
         await start(cluster, *cluster.nodes)
         addresses = [node.line_address for node in cluster.nodes.values()]
@@ -210,6 +215,7 @@ async def test_leaders_that_are_killed_and_damaged_under_load_lose_no_write(thre
                 for path in log_files(node, "log")[-2:]:
                     if path.stat().st_size:
                         damage(node, path, fault, 0)
+                await wait_for_writes(20)
                 await start(cluster, node.id)
                 assert await check_whole(node) == 0
             nursery.cancel_scope.cancel()

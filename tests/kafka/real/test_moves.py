@@ -122,6 +122,7 @@ async def test_a_cluster_moves_to_yakt_and_back(
                         await cluster.kill(node_id)
                         cluster.start(node_id)
                         await cluster.wait_serving(node_id)
+                        await client.ask_line("BROKER LIST", timeout=START_S)  # waits for a leader
                     epoch = await _use(client)
                     await run("topics", "--create", "--topic", "during")
                     await run("console-producer", "--topic", "during", stdin="from YAKt\n")
