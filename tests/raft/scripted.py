@@ -53,6 +53,10 @@ Checks. They are independent of the recorded output:
     expect 1 role=leader log=5@2   fail unless this is true of node 1 now (see `do_expect`)
     did 1 Truncate end_offset=3    fail unless node 1 had an effect with these words in this stanza
     did_not 1 Truncate             fail if it had one
+    refused NOT_LEADER add 2 4     fail unless the step `add 2 4` is refused for this reason
+
+Any other refused step fails the script, because the steps after it would not test what they are meant to. That includes
+steps that have nothing to act on, such as `deliver` on an empty link, or a request to a node that is down.
 
 Random numbers are 0.1 x (id - 1), so that node 1 is the first to stand for election.
 """
@@ -123,11 +127,20 @@ from yakt.raft.messages import (
     Message,
     SnapshotRange,
 )
+from yakt.raft.roles import Leader
 
 CLUSTER_ID = "scripted"
 SNAPSHOT_SIZE = 100
 STEPS_MAX = 10_000
 """Timers that fire while a test lets time pass. More are a loop without end."""
+
+
+class StepRefusedError(AssertionError):
+    """A step of a script was not carried out. `reason` is the word by which `refused` expects that."""
+
+    def __init__(self, what: str, reason: str) -> None:
+        super().__init__(f"{what}: {reason}")
+        self.reason = reason
 
 
 def directory(node: int, life: str = "a") -> Uuid:
@@ -251,6 +264,16 @@ class ScriptedCluster:
                 getattr(self, f"do_{words[0]}")(*words[1:])
         return "\n".join(self.output)
 
+    def do_refused(self, reason: str, command: str, *arguments: str) -> None:
+        try:
+            getattr(self, f"do_{command}")(*arguments)
+        except StepRefusedError as refusal:
+            if refusal.reason != reason:
+                raise
+            self._say(str(refusal))
+        else:
+            raise AssertionError(f"{command} {' '.join(arguments)} was not refused")
+
     def do_cluster(self, size: str, *options: str) -> None:
         given = dict(option.split("=") for option in options)
         kraft, log = given.pop("kraft", "0"), given.pop("log", None)
@@ -366,9 +389,7 @@ class ScriptedCluster:
         self._step(self.nodes[number], TimerFired())
 
     def do_deliver(self, source: str, _: str, to: str, count: str = "1000") -> None:
-        queue = self.links[_source(source), _source(to)]
-        if not queue:
-            self._say(f"(nothing on the link {source} -> {to})")
+        queue = self._messages_on(source, to)
         for _unused in range(min(int(count), len(queue))):
             message, correlation = queue.popleft()
             self._hand_over(_source(source), _source(to), message, correlation)
@@ -377,10 +398,10 @@ class ScriptedCluster:
         if source == "all":
             self.links.clear()
         else:
-            self.links[_source(source), _source(to)].clear()
+            self._messages_on(source, to).clear()
 
     def do_copy(self, source: str, _: str, to: str, __: str, name: str) -> None:
-        message, correlation = self.links[_source(source), _source(to)][0]
+        message, correlation = self._messages_on(source, to)[0]
         self.copies[name] = (_source(source), _source(to), message, correlation)
 
     def do_replay(self, name: str) -> None:
@@ -454,7 +475,14 @@ class ScriptedCluster:
         self._step(node, ReadRequested(node.tickets))
 
     def do_transfer(self, number: str, to: str | None = None) -> None:
-        self._step(self._node(number), TransferRequested(None if to is None else NodeId(int(to))))
+        node = self._node(number)
+        assert node.core is not None
+        role = node.core.quorum.role
+        self._step(node, TransferRequested(None if to is None else NodeId(int(to))))
+        has_resigned = node.core.quorum.role is not role
+        has_begun = isinstance(role, Leader) and role.transfer is not None
+        if not has_resigned and not has_begun:
+            raise StepRefusedError(f"{node.id} cannot transfer to {to}", "IGNORED")
 
     def do_shutdown(self, number: str) -> None:
         self._step(self._node(number), ShutdownRequested())
@@ -492,18 +520,18 @@ class ScriptedCluster:
         node, voter = self._node(leader), self._key(self._node(number))
         assert node.core is not None
         if (obstacle := node.core.obstacle_to_adding(voter, self.now)) is not None:
-            self._refuse(node, f"cannot add {describe(voter)}: {obstacle.name}")
-        elif self._is_confirmed(node, voter):
-            self._step(node, AddVoterRequested(voter))
+            raise StepRefusedError(f"{node.id} cannot add {describe(voter)}", obstacle.name)
+        self._check_roll_call(node, voter)
+        self._step(node, AddVoterRequested(voter))
 
     def do_remove(self, leader: str, number: str, force: str = "") -> None:
         node, voter_id = self._node(leader), NodeId(int(number))
         assert node.core is not None
         voter = node.core.voters.key(voter_id) or self._key(self._node(number))
         if (obstacle := node.core.obstacle_to_removing(voter, self.now)) is not None and not force:
-            self._refuse(node, f"cannot remove {describe(voter)}: {obstacle.name}")
-        elif self._is_confirmed(node, voter):
-            self._step(node, RemoveVoterRequested(voter))
+            raise StepRefusedError(f"{node.id} cannot remove {describe(voter)}", obstacle.name)
+        self._check_roll_call(node, voter)
+        self._step(node, RemoveVoterRequested(voter))
 
     def do_roll_call(self, leader: str) -> None:
         node = self._node(leader)
@@ -511,16 +539,11 @@ class ScriptedCluster:
         node.roll_call = voter_changes.begin_roll_call(node.core.quorum, self.now)
         self.do_read(leader)
 
-    def _is_confirmed(self, node: Node, voter: ReplicaKey) -> bool:
+    def _check_roll_call(self, node: Node, voter: ReplicaKey) -> None:
         assert node.core is not None
-        if node.roll_call is None or voter_changes.is_confirmed(node.core.quorum, node.roll_call, voter, self.now):
-            return True
-        self._refuse(node, f"cannot change {describe(voter)}: not confirmed")
-        return False
-
-    def _refuse(self, node: Node, reason: str) -> None:
-        self.effects[node.id].append(reason)
-        self._say(f"{node.id} {reason}")
+        roll_call = node.roll_call
+        if roll_call is not None and not voter_changes.is_confirmed(node.core.quorum, roll_call, voter, self.now):
+            raise StepRefusedError(f"{node.id} cannot change {describe(voter)}", "NOT_CONFIRMED")
 
     def do_lose(self, source: str, _: str, to: str) -> None:
         self._step(self._node(source), LinkLost(NodeId(int(to))))
@@ -655,6 +678,7 @@ class ScriptedCluster:
             seal_control=seal_control,
             cluster_id=CLUSTER_ID,
             endpoints=node.endpoints,
+            named_in_file=node.configured,
         )
         effects = node.core.start(self.now)
         self._say(f"{node.id} {node.core.role_name}, epoch {node.core.epoch}")
@@ -680,7 +704,7 @@ class ScriptedCluster:
 
     def _step(self, node: Node, event: Event) -> None:
         if node.core is None:
-            return
+            raise StepRefusedError(f"{node.id} cannot take {type(event).__name__}", "DOWN")
         before = (node.core.quorum.role.name, node.core.epoch)
         effects = node.core.step(self.now, event)
         after = (node.core.quorum.role.name, node.core.epoch)
@@ -790,6 +814,12 @@ class ScriptedCluster:
 
     # The links
 
+    def _messages_on(self, source: str, to: str) -> deque[tuple[Message, int]]:
+        queue = self.links[_source(source), _source(to)]
+        if not queue:
+            raise StepRefusedError(f"the link {source} -> {to} has no message", "EMPTY_LINK")
+        return queue
+
     def _post(self, node: Node, to: Source, message: Message, correlation: int) -> None:
         if (node.id, to) in self.cuts or to in self._down():
             return
@@ -802,14 +832,16 @@ class ScriptedCluster:
         def act() -> None:
             if self.arrivals is None:
                 self.links[source, to].append((message, correlation))
-            else:
+            elif (source, to) not in self.cuts and to in [node.id for node in self._up()]:
                 self._hand_over(source, to, message, correlation)
 
         assert self.arrivals is not None
         heapq.heappush(self.arrivals, (Instant(self.now + 0.001), next(self.counter), act))
 
     def _hand_over(self, source: Source, to: Source, message: Message, correlation: int) -> None:
-        if isinstance(to, int) and (source, to) not in self.cuts:
+        if (source, to) in self.cuts:
+            raise StepRefusedError(f"{describe(source)} cannot reach {describe(to)}", "CUT_LINK")
+        if isinstance(to, int):
             self._step(self.nodes[to], Received(source, message, correlation))
 
     def _say(self, line: str) -> None:

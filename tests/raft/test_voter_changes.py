@@ -1,12 +1,13 @@
 """Adding and removing voters: what the transcripts voter_* do not show, and random changes amid failures."""
 
+import contextlib
 import random
 
 import pytest
 
 from tests.raft.leading import fetch_as_observer, leading
 from tests.raft.replica import key
-from tests.raft.scripted import ScriptedCluster
+from tests.raft.scripted import ScriptedCluster, StepRefusedError
 from yakt.ids import NodeId, Offset
 from yakt.raft.events import (
     AddVoterRequested,
@@ -154,7 +155,8 @@ def test_random_changes_amid_failures(seed: int) -> None:
                 if action == "propose":
                     cluster.run(f"propose {leader.id}")
                 elif action == "add" or len(voters) > 1:
-                    cluster.run(f"{action} {leader.id} {node}")
+                    with contextlib.suppress(StepRefusedError):  # Many random changes are not allowed.
+                        cluster.run(f"{action} {leader.id} {node}")
         elif action == "crash":
             cluster.run(f"restart {node}" if core is None else f"crash {node} {chance.choice(['', 'silently'])}")
         elif action == "cut":
