@@ -4,15 +4,17 @@ The next start must always succeed, find everything that was durable, and nothin
 """
 
 import functools
+import itertools
 import random
 from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.storage.directories import SimulatedDirectory
+from tests.storage.directories import SimulatedDirectory, epoch_of, fill, replica
 from tests.storage.fake_files import FakeFiles, PowerCut
 from tests.storage.workload import LIMITS, State, Workload, check_start
 from yakt.errors import StorageError
+from yakt.storage import format as fmt
 
 
 def total_operations() -> int:
@@ -93,3 +95,73 @@ def test_again_while_recovering() -> None:
             break
         check(files, allowed, label)
     assert seconds > 100
+
+
+@pytest.mark.parametrize(
+    "end", [100, 101, 103], ids=["to the log start", "into the middle of an epoch", "to the start of an epoch"]
+)
+def test_at_every_operation_while_several_epochs_are_truncated(end: int) -> None:
+    for operations in itertools.count():
+        for label, choose in choosers(operations):
+            directory = SimulatedDirectory()
+            work = Workload(directory)
+            store = directory.open(limits=LIMITS)
+            work.elect(store, 4, 2)
+            work.install(store, replica(1, 100))
+            work.append(store, [*epoch_of(100, 2, 1), *epoch_of(103, 3, 1), *epoch_of(106, 4, 3)])
+
+            directory.files.cut_after = directory.files.operations + operations
+            try:
+                work.truncate(store, end)
+            except PowerCut:
+                directory.files.crash(choose)
+                check(directory.files, work.allowed, f"cut after {operations}, {label}")
+            else:
+                assert operations > 10
+                return
+
+
+def test_a_start_makes_durable_what_a_killed_process_has_left() -> None:
+    for cut_after in range(0, total_operations(), 5):
+        directory = SimulatedDirectory()
+        directory.files.cut_after = cut_after
+        work = Workload(directory)
+        with pytest.raises(PowerCut):
+            work.run()
+        directory.files.end_process()
+        check(directory.files, work.allowed, f"killed after {cut_after}")
+
+
+def left_by_kafka() -> tuple[FakeFiles, State]:
+    """A directory without a recovery point. No segment is synced, and the checkpoint lacks the last epoch."""
+    directory = SimulatedDirectory()
+    files = directory.files
+    batches = (*epoch_of(0, 1, 6), *epoch_of(13, 2, 6))
+    store = directory.open(limits=LIMITS)
+    fill(store, batches)
+    store.close()
+    directory.remove(fmt.RECOVERY_POINT)
+    directory.put(fmt.EPOCH_CHECKPOINT, b"0\n1\n1 0\n")
+
+    segments = {name: files.content(name) for name in files.names() if name.endswith(".log")}
+    assert len(segments) > 2
+    for name in segments:
+        directory.remove(name)
+    for name, content in segments.items():
+        files.write(files.open(name, create=True), 0, [content])
+    return files, State(log=batches, durable=batches[-1].end_offset, election=(2, 1, None))
+
+
+def test_the_first_start_makes_all_segments_of_kafka_durable_even_if_it_is_killed_and_repeated() -> None:
+    for operations in itertools.count():
+        files, state = left_by_kafka()
+        files.cut_after = files.operations + operations
+        try:
+            SimulatedDirectory(files).open(limits=LIMITS)
+        except PowerCut:
+            files.end_process()
+            check(files, [state], f"killed after {operations}")
+        else:
+            files.crash(lambda n: 0)
+            check(files, [state], "after the first start")
+            break

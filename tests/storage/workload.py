@@ -157,6 +157,13 @@ def check_start(files: FakeFiles, allowed: list[State], label: str) -> None:
     directory = SimulatedDirectory(files)
     store = directory.open(limits=LIMITS)
     assert any(state.allows(store) for state in allowed), f"{label}: {store.recovered}, none of {allowed}"
+
+    # A start must leave nothing to be mended by later writes: the next epoch, for example, rewrites the checkpoint.
+    found = read_all(store)
+    files.crash(lambda n: 0)
+    store = directory.open(limits=LIMITS)
+    assert read_all(store) == found, label
+
     end, epoch = store.end_offset, store.recovered.epoch + 1
     store.save_election(Epoch(epoch), NODE, None)
     store.append([leader_change(end, epoch), data(end + 1, epoch)])

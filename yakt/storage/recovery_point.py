@@ -59,6 +59,11 @@ class RecoveryPointFile:
         """The offset below which all records were durable, except those that an unfinished change removes."""
         return self.point.flushed
 
+    @property
+    def is_unused(self) -> bool:
+        """Whether the file is still as the first start has created it, which shows that no start was completed."""
+        return self.point == RecoveryPoint(0, Offset(0))
+
     def save(self, flushed: Offset, *, durable: bool) -> None:
         """Record how far the log is durable, and that no change is in progress. Without `durable`, there is no sync."""
         if durable or flushed != self.point.flushed:
