@@ -422,3 +422,61 @@ def test_a_candidate_with_all_votes_leads_once_the_recovered_node_is_gone():
     votes = "deliver 1 -> 2\ndeliver 1 -> 3\ndeliver 2 -> 1\ndeliver 3 -> 1\n"
     cluster.run(f"{votes}expect 1 role=candidate")
     cluster.run(f"meet 4 1\n{votes}expect 1 role=candidate\ncrash 4\nexpect 1 role=leader")
+
+
+def former_leader(name):
+    """Node 1 has led epoch 101 of this lineage, and has lost its majority."""
+    replica = repaired(3, name)
+    replica.lead()
+    replica.flush()
+    replica.wait(10)
+    assert replica.core.epoch == 102
+    return replica
+
+
+def epoch_told(replica, epoch):
+    """The epoch that a broker in `epoch` is told, whether it fetches the log or a snapshot."""
+    download = FetchSnapshotRequest(
+        replica=key(11), epoch=epoch, snapshot_id=OffsetAndEpoch(1, 3), position=0, max_bytes=9
+    )
+    [log] = replica.receive(ObserverId(0), FetchRequest(key(11), epoch, 0, 0, 0, 1000))
+    [snapshot] = replica.receive(ObserverId(0), download)
+    assert log.message.epoch == snapshot.message.epoch
+    assert log.message.leader_id is None
+    return log.message.epoch
+
+
+@pytest.mark.parametrize("name", [OLD, ALL_NODES, ZERO_UUID])
+def test_a_former_leader_tells_the_next_epoch_only_to_the_brokers_of_its_own(name):
+    replica = former_leader(name)
+    assert [epoch_told(replica, epoch) for epoch in (0, 5, 100, 101)] == [0, 5, 100, 102]
+
+
+def test_a_former_leader_awaits_the_result_of_its_vote_and_hides_how_far_its_epoch_has_jumped():
+    replica = former_leader(OLD)
+    replica.receive(2, VoteRequest(candidate=key(2), epoch=9000, last_epoch=101, log_end_offset=2000, pre_vote=False))
+    assert epoch_told(replica, 101) == 101
+    replica.wait(replica.core.quorum.role.deadline - replica.now + 0.001)
+    assert [epoch_told(replica, epoch) for epoch in (101, 102)] == [102, 102]
+
+
+def test_a_former_leader_does_not_end_an_epoch_that_another_lineage_may_have_too():
+    replica = former_leader(ALL_NODES)
+    replica.step(StrangerMet(key(2, "b"), standing(LATER, 3, True, 101)))
+    assert epoch_told(replica, 101) == 101
+
+
+def test_a_node_that_has_given_way_does_not_end_its_epoch_even_after_its_rival_was_emptied():
+    replica = repaired(1)
+    replica.step(StrangerMet(key(2), standing(OLD, 3, True, 5)))
+    replica.step(PeerMet(key(2, "b"), (), KRAFT_VERSIONS, standing=PeerState(None, (1, 2, 3), -1)))
+    replica.wait(10)
+    assert (replica.core.epoch, epoch_told(replica, 101)) == (102, 101)
+
+
+@pytest.mark.parametrize(("name", "told"), [(OLD, 102), (ALL_NODES, 101)])
+def test_a_restarted_leader_ends_its_epoch_unless_its_restore_may_have_been_repeated(name, told):
+    log = LogState(end_offset=3, epochs=(OffsetAndEpoch(101, 0),), lineage_id=name)
+    replica = Replica.make(election=ElectionState(101, leader_id=1), log=log)
+    replica.wait(10)
+    assert epoch_told(replica, 101) == told

@@ -39,7 +39,7 @@ from yakt.raft.roles import (
     SnapshotDownload,
     Unattached,
 )
-from yakt.raft.trust.rules import Sender
+from yakt.raft.trust.rules import SIDELINED, Sender
 
 READY = FetcherState.READY  # An Enum's members are slow to look up.
 _OUTSIDE = ObserverId(0)
@@ -321,15 +321,21 @@ def check_request(
 def for_asker(
     quorum: Quorum, source: Source, request: FetchRequest | FetchSnapshotRequest, refusal: _Refusal
 ) -> _Refusal:
-    """Adapt a refusal to its receiver: a node that has no leader never tells a broker an epoch above the broker's own.
+    """Adapt a refusal to its receiver: a node that has no leader hides its own epoch from a broker.
 
     A Kafka broker stores every higher epoch that any node tells it, and never again follows a leader of a lower one.
     A node without a leader may belong to a lineage that will never serve, such as one that was recovered by mistake,
     and whose epoch has jumped by millions. Such a node only says that it is not the leader in the broker's epoch, and
     the broker asks another. Other nodes get the real epoch, because their hellos keep the lineages apart.
+
+    Only the former leader of the broker's epoch says more: that this epoch is over. Until a broker of Kafka 4.4 hears
+    that, its Raft thread waits for the lost leader in a busy loop.
     """
     if isinstance(source, int) or request.epoch >= quorum.epoch or _may_tell_epoch(quorum, request.epoch):
         return refusal
+    if _may_announce_end(quorum, request.epoch):
+        # Every later leader has at least the next epoch, so the broker can still follow any of them.
+        return replace(refusal, leader_id=None, epoch=Epoch(request.epoch + 1))
     error = Error.NOT_LEADER_OR_FOLLOWER if refusal.error is Error.FENCED_LEADER_EPOCH else refusal.error
     return replace(refusal, error=error, leader_id=None, epoch=request.epoch)
 
@@ -343,6 +349,17 @@ def _may_tell_epoch(quorum: Quorum, brokers_epoch: Epoch) -> bool:
         # calling the leader that has left until its own fetch timeout.
         return True
     return quorum.has_leader
+
+
+def _may_announce_end(quorum: Quorum, brokers_epoch: Epoch) -> bool:
+    """Whether this node, which has left `brokers_epoch` and has no leader, tells a broker that the epoch is over."""
+    if brokers_epoch != quorum.led_epoch:
+        return False
+    if quorum.trust.strangers or quorum.trust.disk_status in SIDELINED:
+        return False  # The broker may follow a working leader of another lineage, in an epoch with the same number.
+    # A node that has just voted will hear of the winner in a moment, and naming it saves the broker a search.
+    awaits_winner = isinstance(quorum.role, Unattached) and quorum.election.voted is not None
+    return not awaits_winner
 
 
 def find_voter(

@@ -160,6 +160,8 @@ class Quorum:
     listener_names: tuple[str, ...] = ()
     """The listener names from the last VoterRecordsRequested, which the driver sends at the start of every
     leadership."""
+    led_epoch: Epoch | None = None
+    """The last epoch that this node has led, whose end it may announce to the brokers (`fetch.for_asker`)."""
     gave_way_in: Epoch | None = None
     """The last epoch in which this node resigned because its disk was slow."""
     is_shutting_down: bool = False

@@ -32,6 +32,7 @@ from yakt.raft.roles import (
     Role,
     Unattached,
 )
+from yakt.raft.trust.rules import is_repair
 from yakt.raft.voters import BOOTSTRAP_OFFSET
 
 
@@ -86,6 +87,10 @@ def take_initial_role(quorum: Quorum, effects: Effects) -> None:
         # Unflushed records of this epoch may be lost, and other nodes may have them. To append again in the same epoch
         # could give one offset and epoch to two different records.
         _enter(quorum, effects, _resigned(quorum, effects, ()), found)
+        # While a restored node was down, the same backup may have been restored again. The brokers would then be in
+        # an epoch that has the same number, but another leader.
+        if not is_repair(quorum.trust.lineage_id):
+            quorum.led_epoch = found.epoch
     elif found.voted == quorum.me and found.leader_id is None and quorum.may_stand:
         _enter(quorum, effects, _candidate(quorum, effects), found)
     else:
@@ -155,6 +160,7 @@ def become_leader(quorum: Quorum, effects: Effects) -> None:
         begin_at=now,
     )
     _enter(quorum, effects, leader, ElectionState(quorum.epoch, quorum.me.id, quorum.me))
+    quorum.led_epoch = quorum.epoch
     quorum.trust.on_elected(effects)
     granting = tuple(sorted(candidate.granted.intersection(quorum.voters.ids)))
     records: tuple[ControlRecord, ...] = (

@@ -169,13 +169,16 @@ async def test_a_broker_finds_the_next_leader_and_is_not_fenced(running, fault):
 
 @pytest.mark.parametrize("fault", [hung_disk, cut_off_from_its_peers, emptied_and_cut_off])
 async def test_every_fetch_of_a_broker_fails_there_and_teaches_it_nothing(running, fault):
-    """The broker may be behind the node or ahead of it, and may be downloading a snapshot."""
+    """The broker may be behind the node or ahead of it, and may be downloading a snapshot.
+
+    A node that remembers having led epoch 3 tells the brokers of that epoch that it is over.
+    """
     async with running() as (nodes, _):
         await fault(nodes)
         await successor(nodes)
         await trio.sleep(2)
         client = await nodes.servers[1].connect()
-        for epoch in (0, 3, 4, 9):
+        for epoch in (0, 2, 3, 4, 9) if fault is emptied_and_cut_off else (0, 2, 4, 9):
             asker = raft_client(12, epoch=epoch)
             log = await client.ask(apis.FETCH, 17, asker.request())
             asker.fetching = (5, epoch)
@@ -212,6 +215,27 @@ async def test_a_broker_does_not_spin_while_there_is_no_majority(running, fault)
         before = broker.fetches
         await trio.sleep(10 * FETCH_LEADER_TIMEOUT_S)
         assert broker.fetches - before <= 11 * len(ADDRESSES)
+        await nodes.start(3)
+        leader = await successor(nodes)
+        await until(lambda: broker.raft_client.leader_id == leader.id, within_s=1.5)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+async def test_a_broker_stops_waiting_for_a_leader_that_has_lost_its_majority(running, is_restarted):
+    async with running() as (nodes, broker):
+        nodes.kill(2)
+        nodes.kill(3)
+        if is_restarted:
+            nodes.kill(1)
+            await nodes.start(1)
+        await until(lambda: (broker.raft_client.epoch, broker.raft_client.leader_id) == (4, None), within_s=5)
+        before = broker.fetches
+        await trio.sleep(10 * FETCH_LEADER_TIMEOUT_S)
+        assert broker.fetches - before <= 11 * len(ADDRESSES)
+
+        # The other two nodes have never heard of epoch 4.
+        nodes.kill(1)
+        await nodes.start(2)
         await nodes.start(3)
         leader = await successor(nodes)
         await until(lambda: broker.raft_client.leader_id == leader.id, within_s=1.5)
