@@ -250,22 +250,6 @@ def test_a_recovered_broker_hands_nothing_to_a_degraded_one(fleet):
     assert fleet.cluster.image.partitions.get((topic_id, 0)).leader == 0
 
 
-def test_raising_min_isr_warns_while_a_leader_is_stalled():
-    def warns(entity, least):
-        answer = fleet.do(f"CONFIG SET {entity} min.insync.replicas={least}", check=True)
-        return "broker 0 is stalled" in answer.get("warning", "")
-
-    fleet = Fleet(on=(), has_elr=True)
-    fleet.cluster.topic("other", (1, 0, 2))
-    assert not warns("topic/t", 3)
-    fleet.fail(0, "no fetches")
-    fleet.run(10)
-    assert [warns("topic/t", 3), warns("broker/", 3), warns("topic/t", 2), warns("topic/other", 3)] == [1, 1, 0, 0]
-    assert "acks=all can be lost" in fleet.explain("t:0")
-    fleet.do("BROKER DEMOTE 0")
-    assert [warns("topic/t", 3), warns("broker/", 3)] == [0, 0]
-
-
 def test_a_demotion_hands_nothing_to_a_degraded_broker(fleet):
     fleet.cluster.topic("pair", (0, 1))
     fleet.fail(1, "listener")

@@ -1,12 +1,15 @@
-"""A change of min.insync.replicas clears the ELR of partitions that can be written to, and of no others."""
+"""After a change of min.insync.replicas, a replica is eligible only if no leader can acknowledge writes without it."""
 
 import pytest
 
-from tests.controller.kafka_commands import partition
+from tests.controller.kafka_commands import isr_change, partition
 from tests.node.cluster import parse
 from tests.queries.clusters import MIN_ISR, configure, new_cluster
-from yakt.controller import eligible_leaders
+from yakt.controller import eligible_leaders, min_isr_changes
+from yakt.controller.registrations import FEATURES
+from yakt.errors import RefusedError
 from yakt.metadata import commands as c
+from yakt.metadata.entities import Entity
 from yakt.metadata.rows import RECOVERED
 
 
@@ -46,3 +49,118 @@ def test_the_last_leader_returns_even_if_elr_is_disabled_while_it_starts():
     cluster.do(parse("FEATURE SET eligible.leader.replicas.version=0 downgrade=safe").command)
     cluster.do(c.HeartbeatBroker(11))
     assert partition(cluster).leader == 11
+
+
+# --- leaders that may have missed a change
+
+INELIGIBLE_REPLICA = 107
+ENABLE_ELR = "FEATURE SET metadata.version=23 eligible.leader.replicas.version=1"
+
+
+def do(cluster, *lines, **options):
+    for line in lines:
+        cluster.do(parse(line).command, **options)
+
+
+def with_kafka_leader(*lines):
+    """Broker 21 leads the topics t and u, and has applied these commands."""
+    cluster = new_cluster()
+    directories = (cluster.new_uuid(),)
+    cluster.do(c.RegisterKafkaBroker(21, "yakt-test", cluster.new_uuid(), (), FEATURES, None, directories))
+    report_progress(cluster)
+    cluster.topic("t", (21, 12, 13))
+    cluster.topic("u", (21, 12, 13))
+    do(cluster, *lines)
+    report_progress(cluster)
+    return cluster
+
+
+def report_progress(cluster, behind=0):
+    cluster.do(c.HeartbeatBroker(21, at=cluster.image.end_offset - 1 - behind))
+
+
+def request_isr(cluster, *isr, topics="t"):
+    """The error for each topic."""
+    changes = tuple(isr_change(partition(cluster, topic), *isr) for topic in topics)
+    answer = cluster.do(c.AlterPartitions(21, cluster.image.brokers.get(21).epoch, changes))
+    return [result["error"] for result in answer["partitions"]]
+
+
+RISES = {
+    "topic": ([ENABLE_ELR], parse(f"CONFIG SET topic/t {MIN_ISR}=2").command),
+    "default": ([ENABLE_ELR], parse(f"CONFIG SET broker/ {MIN_ISR}=2").command),
+    "batch": ([ENABLE_ELR], c.Batch((parse(f"CONFIG SET topic/t {MIN_ISR}=2").command,))),
+    "deletion": (
+        [ENABLE_ELR, f"CONFIG SET broker/ {MIN_ISR}=2", f"CONFIG SET topic/t {MIN_ISR}=1"],
+        parse(f"CONFIG DELETE topic/t {MIN_ISR}").command,
+    ),
+    "replacement": (
+        [ENABLE_ELR, f"CONFIG SET broker/ {MIN_ISR}=2", f"CONFIG SET topic/t {MIN_ISR}=1"],
+        c.AlterConfigs(Entity("topic", "t"), (), replace=True),
+    ),
+    "feature": ([f"CONFIG SET broker/ {MIN_ISR}=2", f"CONFIG SET broker/21 {MIN_ISR}=1"], parse(ENABLE_ELR).command),
+}
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+@pytest.mark.parametrize("rise", RISES)
+def test_a_leader_makes_no_replica_eligible_until_it_has_applied_a_rise(rise, fails_over):
+    preparation, command = RISES[rise]
+    cluster = with_kafka_leader(*preparation)
+    cluster.do(command)
+    if fails_over:
+        cluster.lead()
+    assert request_isr(cluster, 21) == [INELIGIBLE_REPLICA]
+
+    report_progress(cluster, behind=1)
+    assert request_isr(cluster, 21) == [INELIGIBLE_REPLICA]
+    assert partition(cluster).isr == (21, 12, 13)
+
+    report_progress(cluster)
+    assert request_isr(cluster, 21) == [0]
+    assert partition(cluster).elr == (12, 13)
+
+
+def test_an_isr_change_that_makes_nobody_eligible_never_waits():
+    cluster = with_kafka_leader(ENABLE_ELR, f"CONFIG SET broker/ {MIN_ISR}=2", f"CONFIG SET topic/u {MIN_ISR}=3")
+    assert request_isr(cluster, 21, topics="u") == [0]
+    cluster.lead()
+    assert request_isr(cluster, 21, 12, topics="tu") == [0, 0]
+    assert partition(cluster, "u").elr == (13,)
+
+
+def test_without_elr_no_shrink_waits():
+    cluster = with_kafka_leader()
+    do(cluster, f"CONFIG SET topic/t {MIN_ISR}=2")
+    assert request_isr(cluster, 21) == [0]
+
+
+def test_a_command_that_leaves_a_topics_min_isr_alone_does_not_hold_up_its_leader():
+    cluster = with_kafka_leader(ENABLE_ELR, f"CONFIG SET broker/ {MIN_ISR}=2")
+    do(cluster, f"CONFIG SET topic/u {MIN_ISR}=3", f"CONFIG SET broker/ {MIN_ISR}=2", ENABLE_ELR)
+    do(cluster, f"CONFIG SET topic/t {MIN_ISR}=3", check=True)
+    assert request_isr(cluster, 21, topics="tu") == [0, INELIGIBLE_REPLICA]
+
+
+def test_a_change_still_counts_after_many_changes_of_other_topics(monkeypatch):
+    monkeypatch.setattr(min_isr_changes, "TOPICS_MAX", 1)
+    cluster = with_kafka_leader(ENABLE_ELR)
+    do(cluster, f"CONFIG SET topic/t {MIN_ISR}=2", f"CONFIG SET topic/u {MIN_ISR}=2")
+    assert request_isr(cluster, 21) == [INELIGIBLE_REPLICA]
+
+
+def test_a_broker_that_was_registered_by_hand_waits_only_if_it_reports_an_old_offset():
+    cluster = new_cluster(has_elr=True)
+    cluster.topic("t", (11, 12, 13))
+    configure(cluster, "topic/t", MIN_ISR, 3)
+    cluster.lead()
+    epoch = cluster.image.brokers.get(11).epoch
+    cluster.do(c.AlterIsr("t", 0, 11, epoch, 0, (11, 12)))
+
+    cluster.do(c.HeartbeatBroker(11, at=epoch))
+    with pytest.raises(RefusedError, match="may have missed a change") as refusal:
+        cluster.do(c.AlterIsr("t", 0, 11, epoch, 0, (11,)))
+    advised_offset = int(refusal.value.message.split("offset ")[1].split()[0])
+    cluster.do(c.HeartbeatBroker(11, at=advised_offset))
+    cluster.do(c.AlterIsr("t", 0, 11, epoch, 0, (11,)))
+    assert partition(cluster).elr == (12, 13)

@@ -15,7 +15,7 @@ from tests.support.releases import check_out
 DOCS = Path(__file__).parents[2] / "docs"
 CATCH_UP = "stop 11, slow 11, start 11"
 DEMOTED_CATCH_UP = f"replicas=2: demote 12, {CATCH_UP}"
-RAISED = "replicas=2 min_isr=1 elr=1: stall 11, min_isr 2, cut 12, wait 44"
+MISSED_RISE = "replicas=2 min_isr=1 elr=1: stall 11, min_isr 2"
 STALE = "delay 11, fence 12, repair 12, cut 12!, fence 12!, retry 11, wait 4, deliver_copy 11, stop 11"
 
 
@@ -79,8 +79,6 @@ EXAMPLES = {
         "skip that wait",
     ),
     Loss.BACKLOG_OVERDUE: (f"replicas=2: {CATCH_UP}, delay 12, wait 72", "still behind after"),
-    Loss.RAISED_MIN_ISR_FENCED: (f"{RAISED}, stop 11", "is raised while"),
-    Loss.RAISED_MIN_ISR_DEMOTED: (f"{RAISED}, demote 11", "is raised while"),
     Loss.STALE_REQUEST: (f"replicas=2 min_isr=1: {STALE}", "has given it up"),
     Loss.POWER: ("replicas=2 elr=1: kill 12, fence 12, power_off 11", "The last leader loses power"),
     Loss.POWER_BESIDE_NEW_ID: ("replicas=2 elr=1: stop 12, power_off 11, new_id 12", "passes over"),
@@ -113,6 +111,19 @@ def test_the_manual_says_of_each_admitted_loss_whether_it_affects_acks_all(loss)
     [row] = [line for line in section.split("\n## ")[0].splitlines() if words in line]
     is_admitted = "**lost**" in row.split("|")[2].lower()
     assert is_admitted == (judge(parse_history(text)).losses[loss, "all"] > 0)
+
+
+def test_a_missed_rise_of_min_isr_loses_records_with_acks_all_only_under_kafkas_rules():
+    history = parse_history(f"{MISSED_RISE}, cut 12, wait 44, stop 11")
+    result = judge(history)
+    assert result.violation is None
+    assert set(result.losses) == {(Loss.FAILED_LEADER, "1")}
+    assert lost_on_kafka(history)["all"] > 0
+
+
+def test_no_periodic_election_chooses_a_follower_that_its_leader_was_forbidden_to_drop():
+    rise = "replicas=2 min_isr=1 elr=1: demote 11, stall 12, min_isr 2"
+    assert judge(parse_history(f"{rise}, cut 11, wait 72, promote 11, wait 44"))[:2] == (None, {})
 
 
 def test_an_empty_disk_loses_records_only_under_kafkas_rules():
@@ -148,6 +159,8 @@ WITNESSES = {
     "elr-at-min-isr": "replicas=2 min_isr=1 elr=1: stop 12, stop 11, start 12",
     "elr-outlasts-min-isr": "replicas=2 elr=1: stop 12, min_isr 1, stop 11, start 12",
     "elr-beside-lone-leader": "replicas=2 elr=1: stop 12, stop 11, min_isr 1, start 11, stop 11, start 12",
+    "elr-under-old-min-isr": f"{MISSED_RISE}, cut 12, wait 44, demote 11",
+    "elr-under-inherited-min-isr": f"{MISSED_RISE}, failover, cut 12, wait 44, stop 11",
     "mark-never-set": "replicas=2: stop 12, stop 11, wipe 11",
     "mark-never-removed": "replicas=2: stop 12, stop 11, wipe 12",
     "mark-ignored": "replicas=2: stop 12, stop 11, wipe 11",

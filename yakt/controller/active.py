@@ -21,6 +21,7 @@ from yakt.controller.delta import MetadataDelta
 from yakt.controller.heartbeats import is_routine, keep_alive, note_contact, open_sessions
 from yakt.controller.idempotency import command_crc, find_first, remember, without_request
 from yakt.controller.image_hashes import ImageHashes
+from yakt.controller.min_isr_changes import MinIsrChanges
 from yakt.controller.origin_tags import NO_TAG, OriginTags, encode_tag
 from yakt.controller.partition_jobs import PartitionJobs
 from yakt.controller.preconditions import check_unchanged
@@ -118,7 +119,7 @@ class ActiveController:
         self._demoter = AutoDemoter(self.delta, settings, self.sessions, jobs, now)
         self._context = DecisionContext(
             settings, self.sessions, new_uuid, random, next_offset, now, now_ms, jobs, self._demoter,
-            quorum=quorum,
+            quorum=quorum, min_isr_changes=MinIsrChanges(last_inherited_offset=next_offset - 1),
         )  # fmt: skip
         self._decide = with_policies(settings)
         self._writer = RecordWriter(self.delta, self._context)

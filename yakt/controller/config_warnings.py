@@ -8,7 +8,6 @@ from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import NamedTuple
 
-from yakt.image.demotion import stalled_brokers
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION
 from yakt.image.state import State
 from yakt.metadata.broker_configs import why_unusable
@@ -142,14 +141,6 @@ def _min_insync_replicas(change: _Change, key: str) -> str | None:
         lone = f"a single replica may now acknowledge writes to {change.subject}: they are lost if its disk fails"
         return lone if old > 1 else None
     state = change.state
-    for broker_id in sorted(stalled_brokers(state)) if new > old else ():
-        topic = state.topics.get(change.topic or "")
-        rows = state.partitions_of(topic) if topic else state.partitions.of_broker(broker_id)
-        if any(row.leader == broker_id for row in rows):
-            return (
-                f"broker {broker_id} is stalled, and keeps the old {key} where it leads, so a later demotion or "
-                "election can lose records with acks=all: keep the old value until it is repaired or leads nothing"
-            )
     for name in [change.topic] if change.topic else islice(state.topics.all_keys(), _TOPICS_MAX):
         topic = state.topics.get(name)
         row = None if topic is None else next(state.partitions_of(topic), None)

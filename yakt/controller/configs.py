@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import takewhile
 
 from yakt.controller import broker_configs, config_warnings, demotion, eligible_leaders
@@ -178,7 +179,8 @@ def _change(
         for key in before:
             if key not in after:
                 records.append(ConfigRecord(resource_type, name, key, None))
-    if sets_least and given.get(MIN_INSYNC_REPLICAS) != before.get(MIN_INSYNC_REPLICAS):
+    changes_min_isr = sets_least and given.get(MIN_INSYNC_REPLICAS) != before.get(MIN_INSYNC_REPLICAS)
+    if changes_min_isr:
         elr_records, elr_warnings = eligible_leaders.records_after_change(state, resource)
         records += elr_records
         warnings += elr_warnings
@@ -194,6 +196,8 @@ def _change(
                     "remove the extra commas"
                 )
     decision = Decision(records, {"warning": _joined(warnings)} if warnings else {})
+    if changes_min_isr:
+        decision.when_written(partial(context.min_isr_changes.note, resource))
     if resource_type == BROKER_CONFIG and (demoted := given.get(DEMOTED)) is not None:
         return demotion.with_config(decision, name, demoted, context)
     return decision

@@ -7,6 +7,7 @@ from typing import Protocol, TypeAlias
 import msgspec
 
 from yakt.controller.auto_demotion import AutoDemoter
+from yakt.controller.min_isr_changes import MinIsrChanges
 from yakt.controller.mutation_quotas import MutationQuotas
 from yakt.controller.partition_jobs import PartitionJobs
 from yakt.controller.placement import UsableBrokers
@@ -82,8 +83,8 @@ class DecisionContext(msgspec.Struct, gc=False):
 
     `next_offset` is the offset of the first record that is decided; `now_ms` is wall time. `operation_offset` is the
     offset of the first record of the whole operation while several commands make up one. `sessions`, `jobs`,
-    `demoter` and `mutation_quotas` are the leader's own state, which no record holds. Only a decision's `then` may
-    change the first two.
+    `demoter`, `min_isr_changes` and `mutation_quotas` are the leader's own state, which no record holds. Only a
+    decision's `then` may change the first two.
     """
 
     settings: ControllerSettings
@@ -112,6 +113,7 @@ class DecisionContext(msgspec.Struct, gc=False):
     has_quorum_records: bool = False
     """Whether records are decided that the core has not written yet. Until then, it knows nothing of them."""
     usable_brokers: UsableBrokers = msgspec.field(default_factory=UsableBrokers)
+    min_isr_changes: MinIsrChanges = msgspec.field(default_factory=MinIsrChanges)
 
     def brokers_of(self, state: State) -> UsableBrokers:
         """What new partitions need to know of the brokers. The result is computed again only after a broker has
@@ -160,6 +162,19 @@ class Decision(msgspec.Struct, gc=False):
     def pieces(self) -> Pieces:
         """The records, whichever form they have. They can be read once."""
         return filter(None, [self.records]) if isinstance(self.records, list) else self.records
+
+    def when_written(self, callback: Callable[[int], object]) -> None:
+        """Set `then`, or add to it."""
+        earlier = self.then
+        if earlier is None:
+            self.then = callback
+            return
+
+        def call_both(last_offset: int) -> None:
+            earlier(last_offset)
+            callback(last_offset)
+
+        self.then = call_both
 
 
 def make_uuid(new_uuid: Callable[[], Uuid]) -> Uuid:

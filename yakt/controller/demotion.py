@@ -109,7 +109,7 @@ def with_config(decision: Decision, name: str, text: str, context: DecisionConte
         add_warning(decision.pairs, [f"This value of {DEMOTED} demotes nobody: choose true, auto or false."])
     elif demotion is not Demotion.FORBIDDEN:
         add_warning(decision.pairs, _costs(int(name), None))
-        decision.then = lambda _last_offset: context.demoter.note_demotion(int(name), context.now)
+        decision.when_written(lambda _last_offset: context.demoter.note_demotion(int(name), context.now))
     return decision
 
 

@@ -45,9 +45,15 @@ def set_levels(state: State, command: SetFeatures, context: DecisionContext) -> 
             kraft_version = change.level
         else:
             records.append(FeatureLevelRecord(name, change.level))
-    if any(change.name == ELR_VERSION and change.level for change in command.changes):
+
+    enables_elr = any(change.name == ELR_VERSION and change.level for change in command.changes)
+    if enables_elr:
         records = [*eligible_leaders.records_to_enable(state, context.settings.min_insync_replicas), *records]
-    return Decision(records, {}, quorum=QuorumRecords(kraft_version) if kraft_version else None)
+    decision = Decision(records, {}, quorum=QuorumRecords(kraft_version) if kraft_version else None)
+    if enables_elr and records:
+        # Until now, a broker could have a lower min ISR of its own, even in its file.
+        decision.when_written(context.min_isr_changes.note_for_all_topics)
+    return decision
 
 
 def _level_of(state: State, name: str) -> int:

@@ -99,8 +99,7 @@ class PartitionChangeBuilder:
         """The change that lets a replica take over from a live leader in a clean election; None if it cannot.
 
         An eligible leader replica can replace a leader that is alone in the ISR, as if that leader were fenced. This
-        loses no committed record, because the high watermark stands still under min ISR. The exception is a stalled
-        leader that has missed a rise of min.insync.replicas, which `config_warnings` warns of.
+        loses no committed record, because the high watermark stands still under min ISR.
         """
         replaces_isr = self._has_elr and to in row.elr and row.isr == (row.leader,)
         change = self.build(row, PartitionTarget(isr=() if replaces_isr else None, leader=to), _ONLINE)

@@ -6,10 +6,11 @@ from yakt.controller.partition_change import PartitionChangeBuilder, election_ty
 from yakt.controller.replaced_disks import emptied_replicas, is_emptied_by
 from yakt.errors import RefusedError
 from yakt.image.demotion import is_demoted
-from yakt.image.lookups import find_partition
+from yakt.image.lookups import find_broker, find_partition
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.answers import Pairs
+from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.commands import AlterIsr, AlterPartitions, AssignDirectories, ElectLeader, IsrChange
 from yakt.metadata.directories import LOST
 from yakt.metadata.records import NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record
@@ -115,7 +116,26 @@ def _change_isr(
     record = builder.build(row, target, ElectionType.ONLINE)
     if record is not None and record.leader == NO_LEADER:  # only then do the topic's configs matter
         record = builder.build(row, target, election_type(state, context.settings, row.topic))
+    if record is not None and not set(row.elr).issuperset(record.eligible_leader_replicas or ()):
+        _check_leader_knows_min_isr(state, row, context)
     return record
+
+
+def _check_leader_knows_min_isr(state: State, row: PartitionRow, context: DecisionContext) -> None:
+    """Raise RefusedError unless the partition's leader may make a replica eligible; see `min_isr_changes`."""
+    leader = find_broker(state, row.leader)
+    session = context.sessions.get(leader.id, leader.epoch)
+    if context.min_isr_changes.is_known_to(session, row.topic):
+        return
+
+    # A broker that was registered by hand need not follow the log, and its next heartbeat can be hours away.
+    has_reported_offset = session is not None and session.applied_offset >= 0
+    if not has_reported_offset and not is_kafka_broker(leader, context.settings.cluster_id):
+        return
+
+    if not context.options.check:
+        context.demoter.catch_ups.start(row, context.now)  # The follower stays in the ISR, although it lags.
+    raise errors.min_isr_not_applied(leader.id, row.name, context.min_isr_changes.last_offset(row.topic))
 
 
 def _check_isr_change(state: State, broker_id: int, row: PartitionRow, change: IsrChange) -> None:

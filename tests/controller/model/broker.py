@@ -60,6 +60,7 @@ class Broker:
         self.incarnation = None
         self.epoch = None
         self.metadata = None
+        self.applied_offset = -1
         self.outbox = []
         self.failed_directories = ()
         for replica in self.replicas:
@@ -77,10 +78,11 @@ class Broker:
             return
         if self.fault.learns:
             self.world.controller.note_fetch(self.id)
-            offset = None
-        else:
-            offset = self.metadata.offset if self.metadata else -1
-        self.world.do(c.HeartbeatBroker(self.id, self.epoch, offset, False, shutdown, self.failed_directories))
+            # A broker that is starting catches up at once. Some records, such as a failover's, make no new version.
+            if self.metadata is None or self.metadata is self.world.versions[-1]:
+                self.applied_offset = self.world.controller.offset
+        command = c.HeartbeatBroker(self.id, self.epoch, self.applied_offset, False, shutdown, self.failed_directories)
+        self.world.do(command)
 
     def _register(self):
         directories = (self.directory, self.other_directory)
@@ -97,6 +99,7 @@ class Broker:
         """Apply the partitions that have changed, and report each changed directory that is not the actual one."""
         known = self.metadata.rows if self.metadata else ()
         self.metadata = metadata
+        self.applied_offset = max(self.applied_offset, metadata.offset)
         for row in () if self.failed_directories else metadata.rows:
             before = known[row.partition] if known else None
             if row is before:

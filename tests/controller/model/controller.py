@@ -81,6 +81,11 @@ class YaktController:
         self.epoch = 0
         self.fail_over()
 
+    @property
+    def offset(self):
+        """The offset of the last record."""
+        return self.image.end_offset - 1
+
     def fail_over(self):
         image = self.image
         self.epoch += 1
@@ -136,7 +141,7 @@ class YaktController:
         image = self.image
         brokers = list(image.brokers.rows())
         return Metadata(
-            offset=image.end_offset - 1,
+            offset=self.offset,
             rows=tuple(self.rows.values()),
             min_isr=self.world.configured_min_isr,
             active={row.id: row.epoch for row in brokers if row.active},

@@ -102,7 +102,7 @@ class KafkaController:
         self.heartbeat_at[broker_id] = self.world.now
         self.directories[broker_id] = tuple(one for one in self.directories[broker_id] if one not in command.offline)
         self._remove(broker_id, [row for row in self.rows if row.directory_on(broker_id) in command.offline])
-        if broker_id not in self.active and (command.at is None or command.at >= command.epoch):
+        if broker_id not in self.active and command.at >= command.epoch:
             self.active[broker_id] = command.epoch
             for row in self.rows:
                 self._change(row, row.isr)

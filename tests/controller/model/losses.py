@@ -25,8 +25,6 @@ class Loss(Enum):
     BACKLOG_AT_DEMOTE = False, "a backlog, at a demotion by command"
     BACKLOG_AT_SIGN = False, "a backlog, because the leader shows a sign"
     BACKLOG_OVERDUE = True, "a backlog, after 50 s in which the leader could not drop the follower"
-    RAISED_MIN_ISR_FENCED = True, "the leader missed a rise of min ISR, and failed"
-    RAISED_MIN_ISR_DEMOTED = False, "the leader missed a rise of min ISR, and was demoted"
     STALE_REQUEST = True, "a request that the leader had given up added the next leader to the ISR"
     POWER = True, "the last leader lost power"
     POWER_BESIDE_NEW_ID = False, "the last leader lost power, and the eligible replicas have new ids"
@@ -49,8 +47,6 @@ class Promise(NamedTuple):
     leader_epoch: int
     backlog_of: tuple = ()
     """The followers that were outside an ISR under min ISR. They can rejoin it without the record."""
-    has_old_min_isr: bool = False
-    """Whether the ISR was too small for a min ISR of which the leader had not heard yet."""
     isr: tuple = ()
     """With acks=all, the ISR that the leader knew."""
 
@@ -58,8 +54,7 @@ class Promise(NamedTuple):
 class Ledger:
     """What was promised and what really happened in one partition, whichever controller it has."""
 
-    def __init__(self, world):
-        self.world = world
+    def __init__(self):
         self.appended = []
         self.committed = {}
         self.first_logs = {}
@@ -76,14 +71,8 @@ class Ledger:
         self.appended.append(Promise(leader.log[-1], "1", row.leader_epoch, absent))
 
     def note_committed(self, leader, records):
-        versions = self.world.versions
-        known = leader.broker.metadata
-        unseen = () if known is versions[-1] else versions[versions.index(known) :]
-        is_old = any(len(leader.row.isr) < metadata.min_isr for metadata in unseen)
         for record in records:
-            self.committed.setdefault(
-                record, Promise(record, "all", leader.row.leader_epoch, (), is_old, leader.row.isr)
-            )
+            self.committed.setdefault(record, Promise(record, "all", leader.row.leader_epoch, isr=leader.row.isr))
 
     def note_destroyed(self, broker_id, records):
         self.destroyed[broker_id].update(records)
@@ -132,8 +121,6 @@ def _explain(promise, election, destroyed):
         return Loss.ALL_IDS_NEW_BESIDE_INTACT if has_intact else Loss.ALL_IDS_NEW
     if promise.acks == "1":
         return _explain_tail(promise, election)
-    if promise.has_old_min_isr and claim in (Claim.ELIGIBLE, Claim.ALL_IDS_NEW):
-        return Loss.RAISED_MIN_ISR_FENCED if election.cause is Cause.FAILURE else Loss.RAISED_MIN_ISR_DEMOTED
     return Loss.STALE_REQUEST if election.joined_by_stale_request and election.leader not in promise.isr else None
 
 

@@ -71,6 +71,10 @@ THEMES = {
         "stall {a}", "stall {a}, min_isr {n}, cut {b}, wait 44", "isolate {a}", "learn {a}", "min_isr {n}",
         "fence {a}", "stop {b}", "demote {a}",
     ),
+    "missed rises": (
+        "min_isr 1, stall {a}, min_isr {n}", "min_isr 1, stall {a}, min_isr 2, cut {b}, wait 44",
+        "cut {b}, cut {c}, wait 44", "stop {c}", "failover", "learn {a}", "stop {a}", "demote {a}",
+    ),
     "late requests": (
         "delay {a}, fence {b}, repair {b}", "stall {a}", "fence {a}", "slow {b}", "learn {a}", "fetch {b}", "write",
         "delay {a}, fence {b}, repair {b}, power_off {b}, fence {b}, cut {b}, start {b}", "send {a}, stop {a}",

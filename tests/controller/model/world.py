@@ -31,7 +31,7 @@ class World:
         # With a method, the controller's context would close a cycle that the garbage collector does not track.
         self.new_uuid = (b"model%11d" % number for number in count()).__next__
         self._serials = count()
-        self.ledgers = [Ledger(self) for _ in range(setup.partitions)]
+        self.ledgers = [Ledger() for _ in range(setup.partitions)]
         self.referees = []
         self.brokers = {one: Broker(one, self) for one in setup.broker_ids}
         self.controller = controller_class(self)
@@ -77,8 +77,11 @@ class World:
 
     def stop(self, broker):
         """A controlled shutdown. The broker does not wait for a controller that withholds its consent."""
+        was_leader = any(row.leader == broker.id for row in self.versions[-1].rows)
         broker.heartbeat(shutdown=True)
         if broker.epoch is not None:
+            if was_leader:
+                self._confirm_new_leaders()
             broker.heartbeat(shutdown=True)
             broker.clean_epoch = -1 if broker.failed_directories else broker.epoch
         broker.exit()
@@ -195,6 +198,14 @@ class World:
 
     def _leaders(self):
         return [replica for broker in self.brokers.values() for replica in broker.replicas if replica.is_leader]
+
+    def _confirm_new_leaders(self):
+        """The active brokers apply the metadata, and say so. A leader's controlled shutdown waits for that."""
+        for broker in self.brokers.values():
+            latest = self.versions[-1]
+            if broker.fault.learns and broker.epoch is not None and broker.id in latest.active:
+                broker.learn(latest)
+                broker.heartbeat()
 
     def _react(self):
         self._exchange()

@@ -6,7 +6,7 @@ from itertools import islice
 from yakt.controller.catch_up import CATCH_UP_S
 from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
-from yakt.image.demotion import degraded_brokers, demotion_of, is_demoted, signs_of, stalled_brokers
+from yakt.image.demotion import degraded_brokers, demotion_of, is_demoted, signs_of
 from yakt.image.image import MetadataImage
 from yakt.metadata.demotion import DEMOTED, Demotion, Sign
 from yakt.metadata.records import NO_LEADER
@@ -100,10 +100,8 @@ def _isolation(leader: int, followers: list[int]) -> Finding:
 # --- remedies ---------------------------------------------------------------------------------------------------------
 
 
-def _demoting(state: MetadataImage, broker_id: int) -> Suggestion:
+def _demoting(broker_id: int) -> Suggestion:
     risk = f"A demotion loses the records with acks=1 that only broker {broker_id} has."
-    if broker_id in stalled_brokers(state):
-        risk += " If min.insync.replicas was raised since the broker stalled, records with acks=all can be lost too."
     return Suggestion(
         command=f"BROKER DEMOTE {broker_id}", purpose="To let other replicas lead its partitions:", risk=risk
     )
@@ -120,7 +118,7 @@ def waiting_for_catch_up(broker_id: int) -> Finding:
 def _remedy(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
     """How to take one partition from its degraded leader."""
     if PartitionChangeBuilder(state).depose(row) is not None:
-        yield _demoting(state, row.leader)
+        yield _demoting(row.leader)
         return
     yield Finding(
         "No healthy replica is in sync or eligible, so no remedy is free of loss except repairing broker "
@@ -146,7 +144,7 @@ def _leaderships(state: MetadataImage, context: ExplainContext, broker_id: int) 
         if is_demoted(state, broker_id) and signs_of(state, broker_id) is None and context.takes_writes:
             yield waiting_for_catch_up(broker_id)
         else:
-            yield _demoting(state, broker_id)
+            yield _demoting(broker_id)
     if staying:
         yield Finding(
             "A demotion does not move these partitions, because no better replica can lead them without the risk of "
