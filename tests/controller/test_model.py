@@ -81,7 +81,6 @@ EXAMPLES = {
     Loss.BACKLOG_OVERDUE: (f"replicas=2: {CATCH_UP}, delay 12, wait 72", "still behind after"),
     Loss.STALE_REQUEST: (f"replicas=2 min_isr=1: {STALE}", "has given it up"),
     Loss.POWER: ("replicas=2 elr=1: kill 12, fence 12, power_off 11", "The last leader loses power"),
-    Loss.POWER_BESIDE_NEW_ID: ("replicas=2 elr=1: stop 12, power_off 11, new_id 12", "passes over"),
     Loss.UNCLEAN: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, start 12", "An [unclean election]"),
     Loss.UNCLEAN_BESIDE_NEW_ID: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, new_id 11", "passes over"),
     Loss.LOST_DISKS: ("replicas=2 min_isr=1: stop 12, stop 11, wipe 11", "lose their disks"),
@@ -122,8 +121,8 @@ def test_a_missed_rise_of_min_isr_loses_records_with_acks_all_only_under_kafkas_
 
 
 def test_no_periodic_election_chooses_a_follower_that_its_leader_was_forbidden_to_drop():
-    rise = "replicas=2 min_isr=1 elr=1: demote 11, stall 12, min_isr 2"
-    assert judge(parse_history(f"{rise}, cut 11, wait 72, promote 11, wait 44"))[:2] == (None, {})
+    rise = "replicas=2 elr=1: stop 11, start 11, stall 12, min_isr 1, min_isr 2"
+    assert judge(parse_history(f"{rise}, cut 11, wait 120"))[:2] == (None, {})
 
 
 def test_an_empty_disk_loses_records_only_under_kafkas_rules():
@@ -133,7 +132,7 @@ def test_an_empty_disk_loses_records_only_under_kafkas_rules():
 
 
 def test_the_last_leader_may_return_as_soon_as_the_last_eligible_replica_registers_after_a_crash():
-    text = "replicas=2 elr=1: stop 11, kill 12, fence 12, new_id 11, kill 11, fence 11, new_id 12"
+    text = "replicas=2 elr=1: kill 11, fence 11, kill 12, fence 12, start 12, new_id 11"
     assert judge(parse_history(text))[:2] == (None, {})
 
 
@@ -165,6 +164,8 @@ WITNESSES = {
     "mark-never-removed": "replicas=2: stop 12, stop 11, wipe 12",
     "mark-ignored": "replicas=2: stop 12, stop 11, wipe 11",
     "mark-bars-all-replicas": "replicas=2: stop 12, stop 11, new_id 11, new_id 12",
+    "mark-promotes-last-leader": "replicas=2 elr=1: stop 12, power_off 11, new_id 12",
+    "mark-forgotten-in-crash": "replicas=2 elr=1: stop 12, power_off 11, fence 11, new_id 12, start 11, kill 12",
     "demotion-during-catch-up": f"{DEMOTED_CATCH_UP}, wait 12",
     "demotion-right-after-failover": f"{DEMOTED_CATCH_UP}, failover, wait 4",
     "demotion-to-elr-without-sign": "replicas=2 elr=1: demote 12, stop 11, cut 11, start 11, wait 12",

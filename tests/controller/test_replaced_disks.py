@@ -318,11 +318,41 @@ def test_a_cancellation_does_not_forget_the_last_in_sync_replica_because_of_its_
     assert brokers.row.leader == 12
 
 
-def test_the_last_leader_does_not_wait_for_an_eligible_replica_that_may_be_empty():
+def with_crashed_leader_and_new_id(is_leader_back_first=False):
+    """Broker 13 is out of sync, 11 is eligible and has a new directory id, and 12 has crashed as the last leader."""
     brokers = Brokers(has_elr=True)
-    brokers.create("11,12", least=2)
-    brokers.stop(11, 12)
-    brokers.replace(11)
-    del brokers.epochs[12]  # It has crashed.
-    brokers.start(12)
-    assert brokers.row.leader == 12
+    brokers.create("13,11,12", least=2)
+    brokers.stop(13, 11, 12)
+    del brokers.epochs[12]
+    brokers.start(13)
+    if is_leader_back_first:
+        brokers.start(12)
+        brokers.replace(11)
+    else:
+        brokers.replace(11)
+        brokers.start(12)
+    return brokers
+
+
+@pytest.mark.parametrize("is_leader_back_first", [False, True])
+def test_a_last_leader_that_has_crashed_waits_beside_an_eligible_replica_with_a_new_id(is_leader_back_first):
+    brokers = with_crashed_leader_and_new_id(is_leader_back_first)
+    brokers.cluster.lead()
+    brokers.cluster.wait(1)
+    brokers.do("CONFIG SET topic/t min.insync.replicas=1")
+    brokers.stop(11)
+    del brokers.epochs[11]
+    brokers.start(11)
+    assert (brokers.row.leader, brokers.row.elr) == (NO_LEADER, (11,))
+
+    text = brokers.explain()
+    assert "yakt explain t:0 --bootstrap-server" in text
+    assert "Broker 12 led last, but may have lost records in a crash that broker 11 may have kept" in text
+    assert "about to elect" not in text
+    assert "stop broker 12" not in text
+    assert brokers.do("PARTITION LEADER t:0 to=11 unclean=true")["leader"] == 11
+
+
+def test_an_unclean_election_beside_a_new_id_prefers_the_last_leader_to_an_out_of_sync_replica():
+    brokers = with_crashed_leader_and_new_id()
+    assert brokers.do("PARTITION LEADER t:0 unclean=true")["leader"] == 12

@@ -6,6 +6,7 @@ empty, it can lead in a clean election. It stops being eligible when the ISR is 
 without it, or when its broker fails in a way that may have cost it records.
 """
 
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.min_isr import parse_min_isr
 from yakt.image.partition_table import HAS_ELR
@@ -53,6 +54,11 @@ def find(row: PartitionRow, replicas: tuple[int, ...], isr: tuple[int, ...], fai
     `failed` is a broker that may have lost records. A replica that is removed is not eligible any more: its log is
     deleted, and empty if it is added again. Kafka's PartitionChangeBuilder does not check that.
     """
+    if failed in row.elr and row.leader == NO_LEADER and failed in emptied_replicas(row):
+        # This replica waits only because of its new directory id, and had no leader to copy from, so the crash has
+        # cost it nothing. Without it in the ELR, a last leader that has lost records would be elected.
+        failed = None
+
     found = {
         member
         for member in (*row.elr, *row.isr)

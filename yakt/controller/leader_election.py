@@ -10,7 +10,8 @@ rules that finds an available replica decides:
 4. Any replica, if the election may be unclean.
 
 Rules 2 to 4 are Kafka's. A replica with the mark LOST may be empty, so these rules pass over it. `replaced_disks`
-explains the mark, and `_elect_marked` has the two exceptions.
+explains the mark, and `_elect_marked` has the two exceptions. But a marked candidate may also have all that the last
+leader has lost. So while there is one, rule 3 applies only if the election may be unclean.
 
 If one of the available replicas is on a demoted broker, rule 2 chooses a new leader only among the candidates of the
 best `Rank`, and rule 4 prefers them too. All other partitions are not ranked. A rank never deposes the present leader:
@@ -168,7 +169,8 @@ class LeaderElection:
         if best:
             wants_first = election is _PREFERRED and best[0] == draft.replicas[0]
             return best[0] if wants_first or present == NO_LEADER else present, False
-        if not candidates and draft.last_leader in available:
+        is_marked_replica_awaited = bool(draft.isr or draft.elr) and election is not ElectionType.UNCLEAN
+        if not candidates and draft.last_leader in available and not is_marked_replica_awaited:
             return draft.last_leader, True
         if election is not ElectionType.UNCLEAN or not available:
             return NO_LEADER, False

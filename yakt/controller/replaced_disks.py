@@ -14,7 +14,8 @@ A new id does not prove that the replica is empty. Somebody may have recreated m
 moved the logs off a retired disk. Nor does a clean shutdown prove the opposite, because `rm -rf *` leaves the file
 .kafka_cleanshutdown. So the mark only bars the election, and nothing is forgotten: a replica that was last in sync
 stays in the ISR, the ELR or the last known ELR. It is elected as soon as all replicas are marked, because no replica
-is then left that the bar could protect. That is also how a cluster with ephemeral disks recovers.
+is then left that the bar could protect. That is also how a cluster with ephemeral disks recovers. Until then, a last
+leader that has crashed does not take its place, because that would delete what only the marked replica has kept.
 
 The mark is removed when the replica joins the ISR or is elected. The replica then gets the directory that a new replica
 would get. A broker compares each changed directory with the actual one, and reports the actual one if they differ.
@@ -95,3 +96,8 @@ def assign_to_missing_directory(
 def last_in_sync(row: PartitionRow) -> tuple[int, ...]:
     """The replicas that can become the leader even if unclean elections are disabled, unless they are marked."""
     return row.isr + row.elr + row.last_known_elr
+
+
+def awaited_replicas(row: PartitionRow) -> tuple[int, ...]:
+    """The replicas for which an offline partition waits, whether or not they are marked."""
+    return row.isr or row.elr or row.last_known_elr

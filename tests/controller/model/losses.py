@@ -27,7 +27,6 @@ class Loss(Enum):
     BACKLOG_OVERDUE = True, "a backlog, after 50 s in which the leader could not drop the follower"
     STALE_REQUEST = True, "a request that the leader had given up added the next leader to the ISR"
     POWER = True, "the last leader lost power"
-    POWER_BESIDE_NEW_ID = False, "the last leader lost power, and the eligible replicas have new ids"
     UNCLEAN = True, "an unclean election"
     UNCLEAN_BESIDE_NEW_ID = False, "an unclean election passed over a replica with a new id"
     LOST_DISKS = True, "the replicas that were last in sync lost their records, so the operator elected another"
@@ -115,7 +114,7 @@ def _explain(promise, election, destroyed):
     ):
         return Loss.LOST_DISKS
     if claim is Claim.LAST_LEADER and was_destroyed:
-        return Loss.POWER_BESIDE_NEW_ID if election.passed_over else Loss.POWER
+        return Loss.POWER
     if claim is Claim.ALL_IDS_NEW and was_destroyed:
         has_intact = any(promise.record not in destroyed[one] for one in election.passed_over)
         return Loss.ALL_IDS_NEW_BESIDE_INTACT if has_intact else Loss.ALL_IDS_NEW

@@ -89,7 +89,7 @@ class Referee:
         for row in rows:
             self._note_change(row, command)
         if isinstance(command, c.RegisterKafkaBroker):
-            self.eligible -= _crashed(command)
+            self.eligible -= self._crashed(command)
             if command.log_dirs[0] != self.registered[command.id]:
                 self.registered[command.id] = command.log_dirs[0]
                 self.new_ids.add(command.id)
@@ -169,7 +169,7 @@ class Referee:
 
     def _find_claim(self, row, command):
         leader = row.leader
-        candidates = self.eligible.union(self.row.isr) - _crashed(command)
+        candidates = self.eligible.union(self.row.isr) - self._crashed(command)
         if isinstance(command, c.ElectLeader):
             return Claim.NAMED
         if leader in self.new_ids:
@@ -183,7 +183,7 @@ class Referee:
             return Claim.ELIGIBLE
         elif self._available(row, candidates):
             raise ViolationError("an unclean election passed over a replica that is in sync or eligible")
-        elif self.world.setup.elr and leader == self.last_leader and candidates <= self.new_ids:
+        elif self.world.setup.elr and leader == self.last_leader and not candidates:
             return Claim.LAST_LEADER
         if not self.world.setup.unclean:
             raise ViolationError("a replica was elected that is neither in sync nor eligible")
@@ -208,6 +208,14 @@ class Referee:
         earlier = self.world.before_tick
         is_new = previous not in earlier.demoted or enabled.isdisjoint(earlier.signs.get(previous, ()))
         return Cause.NEW_SIGN if is_new else Cause.LASTING_SIGN
+
+    def _crashed(self, command):
+        """The broker, if any, that registers with this command after a crash in which it may have lost records."""
+        is_unclean_start = isinstance(command, c.RegisterKafkaBroker) and command.previous_epoch == -1
+        if not is_unclean_start:
+            return set()
+        was_waiting_with_new_id = self.row.leader == NO_LEADER and self.row.directory_on(command.id) == LOST
+        return set() if was_waiting_with_new_id and command.id in self.eligible else {command.id}
 
     def _last_in_sync(self):
         return self.eligible.union(self.row.isr) or {self.last_leader}
@@ -249,7 +257,7 @@ class Referee:
     def check_needs_operator(self):
         """The partition is offline although all brokers work. Only new directory ids can justify that."""
         old_ids = set(self.row.replicas) - self.new_ids
-        may_return = self.world.setup.elr and self.last_leader in old_ids
+        may_return = self.world.setup.elr and self.last_leader in old_ids and not self.eligible
         if self.world.setup.unclean or not old_ids or may_return:
             raise ViolationError("after healing, a partition stays offline")
         self.needed_operator = True
@@ -259,9 +267,3 @@ def _demotes(command, broker_id):
     if isinstance(command, c.SetConfigs):
         return command.entity == Entity("broker", str(broker_id))
     return command == c.DemoteBroker(broker_id)
-
-
-def _crashed(command):
-    """The broker, if any, that registers with this command after an unclean shutdown."""
-    is_unclean_start = isinstance(command, c.RegisterKafkaBroker) and command.previous_epoch == -1
-    return {command.id} if is_unclean_start else set()

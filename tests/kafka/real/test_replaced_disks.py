@@ -9,7 +9,7 @@ import confluent_kafka
 import pytest
 
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
-from tests.kafka.lab.records import RECORDS, Records
+from tests.kafka.lab.records import RECORDS, Records, segments_of
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.real.advice import explain, type_the_only_write, wait_for_isr
 from tests.support.diverged_logs import elect_with_yakt, explain_at
@@ -130,6 +130,33 @@ def recreate_meta_properties(cluster, broker_id):
     for directory in cluster.broker(broker_id).data:
         file = directory / "meta.properties"
         file.write_text(re.sub("directory.id=.*", f"directory.id=A{format_uuid(os.urandom(16))[1:]}", file.read_text()))
+
+
+@BEFORE_RELEASE
+def test_a_leader_that_lost_power_does_not_replace_an_intact_replica_with_a_new_id(kafka_tools, tmp_path):
+    with running_cluster([NEWEST] * 2, tmp_path, kafka_tools) as cluster:
+        cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
+        cluster.ask("TOPIC CREATE t assignment=[[11,12]] config.min.insync.replicas=2")
+        records = Records(cluster)
+        records.produce("t")
+        [segment] = segments_of(cluster.broker(11), "t")
+        flushed_bytes = segment.stat().st_size
+        records.produce("t")
+
+        cluster.terminate(12)
+        cluster.kill(11)
+        cluster.ask("BROKER FENCE 11")
+        os.truncate(segment, flushed_bytes)
+        recreate_meta_properties(cluster, 12)
+        cluster.start(11, 12)
+        wait_until_said(cluster, "t", "new directory id")
+        assert leader_of(cluster, "t") in (None, -1)
+
+        [command] = [line for line in explain(cluster, "t:0") if "yakt explain t:0 --bootstrap-server" in line]
+        advice = eventually(lambda: explain_at(command.split()[-1], "t"), lambda text: "Safest: Broker 12 is" in text)
+        elect_with_yakt(str(cluster.processes.node(1).line_address), advice)
+        wait_for_isr(cluster, "t", 11, 12)
+        assert records.read("t") == records.acknowledged["t"]
 
 
 def read_as_new_group(cluster, topic, group):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from yakt.controller.replaced_disks import emptied_replicas
+from yakt.controller.replaced_disks import awaited_replicas, emptied_replicas
 from yakt.image.demotion import is_demoted, signs_of
 from yakt.image.image import MetadataImage
 from yakt.metadata import errors
@@ -198,7 +198,7 @@ def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> 
     behind = [row for row in short if broker_id in row.replicas and broker_id not in row.isr]
     offline = [row for rows in counts.leaderless.values() for row in rows.values()]
     stuck = [row for row in offline if broker_id in emptied_replicas(row)]
-    awaited = (row for row in offline if broker_id in (row.isr or row.elr or row.last_known_elr))
+    awaited = (row for row in offline if broker_id in awaited_replicas(row))
     waiting = [row for row in awaited if broker_id not in emptied_replicas(row)]
     leads, in_sync = counts.led[broker_id], held - len(behind)
     yield Finding(

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from functools import cache, partial
 
 from yakt.controller.leader_election import choose_unclean
-from yakt.controller.replaced_disks import emptied_replicas
+from yakt.controller.replaced_disks import awaited_replicas, emptied_replicas
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.image import MetadataImage
 from yakt.metadata.printable import printable
@@ -65,8 +65,7 @@ def explain_offline(
     if marked:
         yield _new_directory_ids(row, marked)
         yield from _asking_replicas(state, context, row)
-    awaited = [one for one in row.isr or row.elr if one not in barred]
-    awaited = awaited or [one for one in row.last_known_elr if one not in barred]
+    awaited = [one for one in awaited_replicas(row) if one not in barred]
     needs_start = all(troubles(state, row, one) and not was_registered_by_hand(state, one) for one in awaited)
     has_summary = bool(awaited) and needs_start and not marked
     if has_summary:
@@ -78,14 +77,15 @@ def explain_offline(
     yield from replicas
     if not has_summary:
         yield from _who_may_lead(row, barred)
-    yield from _after_power_loss(state, row)
+    yield from _after_power_loss(state, context, row)
     for member in awaited:
         if has_summary and troubles(state, row, member) == ["it is fenced"]:
             yield Lookup(f"EXPLAIN broker/{member}")
         else:
             yield from _recovery(state, context, row, member)
     yield from _risks_of_waiting(state, row, awaited)
-    if alive:
+    # The ISR's history would recommend the last leader, because it does not show what that broker has lost.
+    if alive and not _is_last_leader_held_back(state, context, row):
         yield from _unclean_election(state, context, row, alive)
     yield from _absent(state, row, awaited, alive)
     if marked and not barred and not awaited:
@@ -107,7 +107,7 @@ def before_starting(state: MetadataImage, context: ExplainContext, broker_id: in
         if broker_id not in row.replicas or len(row.replicas) == 1:
             continue
         if broker_id in (*row.isr, *row.elr, *row.last_known_elr):
-            if _risky_last_leader(state, row) is not None:
+            if _risky_last_leader(state, context, row) is not None:
                 awaiting.append(row)
         elif allows_unclean_election(row.topic):
             unclean.append(row)
@@ -162,6 +162,7 @@ def _who_may_lead(row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
     isr = [one for one in row.isr if one not in barred]
     elr = [one for one in row.elr if one not in barred]
     last_leader = next((one for one in row.last_known_elr[:1] if one not in barred), None)
+    has_barred_candidate = not set(row.elr).isdisjoint(barred)
     if isr:
         was_none = "was in sync last, but it is not" if len(isr) == 1 else "were in sync last, but none of them is"
         yield Finding(
@@ -171,34 +172,49 @@ def _who_may_lead(row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
     elif elr:
         was = "it was the last in sync. It is not" if len(elr) == 1 else "they were the last in sync. None of them is"
         yield Finding(f"{brokers(elr).capitalize()} may lead (ELR): {was} available.")
-        if last_leader is not None:
+        if last_leader is not None and not has_barred_candidate:
             yield Finding(
                 "A broker that returns after a crash may lack records, and is no longer eligible. If none is left, "
                 f"broker {last_leader}, which led last, leads again when it is back."
             )
     else:
         yield Finding("No replica is known to be in sync, so none can lead without the risk of losing records.")
-        if last_leader is not None:
+        if last_leader is not None and has_barred_candidate:
+            yield Finding(
+                f"Broker {last_leader} led last, but may have lost records in a crash that {brokers(row.elr)} may "
+                "have kept. So only an unclean election lets it lead."
+            )
+        elif last_leader is not None:
             yield Finding(
                 f"Broker {last_leader} led last. It leads again when it is back, and the other replicas drop the "
                 "records that it has lost."
             )
 
 
-def _risky_last_leader(state: MetadataImage, row: PartitionRow) -> int | None:
+def _risky_last_leader(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> int | None:
     """The last leader of an offline partition, if its return can make other replicas delete what it has lost."""
     last = next(iter(row.isr or row.last_known_elr), None)
     if last is None or last in _barred(row) or row.replicas == (last,) or was_registered_by_hand(state, last):
         return None
-    return last
+    return None if _is_last_leader_held_back(state, context, row) else last
 
 
-def _after_power_loss(state: MetadataImage, row: PartitionRow) -> Iterator[Advice]:
+def _is_last_leader_held_back(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> bool:
+    """Whether a last leader that has crashed is certain to wait, because an eligible replica has a new directory id."""
+    if set(row.elr).isdisjoint(_barred(row)):
+        return False
+    # Without writes, the controller may be Kafka's. Without the configs, unclean elections may be enabled.
+    are_rules_known = context.takes_writes and context.sees_configs(row.topic)
+    return are_rules_known and not _allows_unclean_election(state, context, row.topic)
+
+
+def _after_power_loss(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
     """The order of steps if the last leader has lost records. With or without ELR, it is the controller's last resort.
 
     The controller cannot know of that loss, so these steps must come before any advice to start the broker.
     """
-    if (last := _risky_last_leader(state, row)) is None:
+    last = _risky_last_leader(state, context, row)
+    if last is None:
         return
     others = [one for one in row.replicas if one != last]
     yield Finding(
