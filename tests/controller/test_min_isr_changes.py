@@ -7,7 +7,6 @@ from tests.node.cluster import parse
 from tests.queries.clusters import MIN_ISR, configure, new_cluster
 from yakt.controller import eligible_leaders, min_isr_changes
 from yakt.controller.registrations import FEATURES
-from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
 from yakt.metadata.rows import RECOVERED
@@ -149,18 +148,13 @@ def test_a_change_still_counts_after_many_changes_of_other_topics(monkeypatch):
     assert request_isr(cluster, 21) == [INELIGIBLE_REPLICA]
 
 
-def test_a_broker_that_was_registered_by_hand_waits_only_if_it_reports_an_old_offset():
+def test_a_typed_shrink_never_waits():
+    """Programs such as `yakt swarm` report the offset of their last watched event, which a failover does not move."""
     cluster = new_cluster(has_elr=True)
-    cluster.topic("t", (11, 12, 13))
-    configure(cluster, "topic/t", MIN_ISR, 3)
+    cluster.topic("t", (11, 12))
+    configure(cluster, "topic/t", MIN_ISR, 2)
     cluster.lead()
     epoch = cluster.image.brokers.get(11).epoch
-    cluster.do(c.AlterIsr("t", 0, 11, epoch, 0, (11, 12)))
-
     cluster.do(c.HeartbeatBroker(11, at=epoch))
-    with pytest.raises(RefusedError, match="may have missed a change") as refusal:
-        cluster.do(c.AlterIsr("t", 0, 11, epoch, 0, (11,)))
-    advised_offset = int(refusal.value.message.split("offset ")[1].split()[0])
-    cluster.do(c.HeartbeatBroker(11, at=advised_offset))
     cluster.do(c.AlterIsr("t", 0, 11, epoch, 0, (11,)))
-    assert partition(cluster).elr == (12, 13)
+    assert partition(cluster).elr == (12,)

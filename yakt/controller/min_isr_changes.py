@@ -4,13 +4,12 @@ A replica that leaves an ISR under min ISR becomes eligible (`eligible_leaders`)
 nothing with acks=all. But a leader that has not fetched a rise of min ISR goes on acknowledging, and a later election
 of that replica would delete those records.
 
-If the controller removes the replica, the leader learns of that from the log, where the rise comes first. If the leader
-asks for the removal, it learns the result from the response, which overtakes the log. So `partitions` refuses such a
-request until a heartbeat of the leader shows that it has applied the last change. Meanwhile the follower stays in the
-ISR, and the high watermark waits for it. Kafka's controller grants the request.
+If a fencing or a typed PARTITION ISR removes the replica, the leader learns of that from the log, where the rise comes
+first. But the response to its own AlterPartition overtakes the log. So `partitions` refuses such a request until a
+heartbeat of the leader shows that it has applied the last change. Meanwhile the follower stays in the ISR, and the high
+watermark waits for it. Kafka's controller grants the request.
 """
 
-from yakt.controller.sessions import BrokerSession
 from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey
 
 TOPICS_MAX = 1000
@@ -49,7 +48,3 @@ class MinIsrChanges:
     def last_offset(self, topic: str) -> int:
         """The offset that a broker must have applied to know the topic's min ISR."""
         return max(self._of_all_topics, self._of_topic.get(topic, -1))
-
-    def is_known_to(self, leader: BrokerSession | None, topic: str) -> bool:
-        """Whether the last heartbeat of this session proves that its broker knows the topic's min ISR."""
-        return leader is not None and leader.applied_offset >= self.last_offset(topic)

@@ -10,7 +10,6 @@ from yakt.image.lookups import find_broker, find_partition
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.answers import Pairs
-from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.commands import AlterIsr, AlterPartitions, AssignDirectories, ElectLeader, IsrChange
 from yakt.metadata.directories import LOST
 from yakt.metadata.records import NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record
@@ -21,6 +20,7 @@ UNKNOWN_TOPIC_OR_PARTITION = 3
 NOT_LEADER_OR_FOLLOWER = 6
 INVALID_REQUEST = 42
 UNKNOWN_TOPIC_ID = 100
+INELIGIBLE_REPLICA = 107
 NEW_LEADER_ELECTED = 108
 
 
@@ -90,9 +90,27 @@ def _alter_one(
         record = _change_isr(state, broker_id, row, change, context, builder)
     except RefusedError as refusal:
         return refusal.kafka or UNKNOWN_SERVER_ERROR, None, row
-    if record is not None and _moves_leader(record, broker_id):
+    if record is None:
+        return 0, None, row
+
+    if _makes_replica_eligible(row, record) and not _leader_knows_min_isr(state, row, context):
+        context.demoter.catch_ups.start(row, context.now)  # The follower stays in the ISR, although it lags.
+        return INELIGIBLE_REPLICA, None, row  # Only after this error does a broker ask again later.
+    if _moves_leader(record, broker_id):
         return NEW_LEADER_ELECTED, record, row
     return 0, record, row
+
+
+def _makes_replica_eligible(row: PartitionRow, record: PartitionChangeRecord) -> bool:
+    new_elr = record.eligible_leader_replicas
+    return new_elr is not None and not set(new_elr) <= set(row.elr)
+
+
+def _leader_knows_min_isr(state: State, row: PartitionRow, context: DecisionContext) -> bool:
+    """Whether the leader's last heartbeat proves that it has applied the topic's min ISR; see `min_isr_changes`."""
+    leader = find_broker(state, row.leader)
+    session = context.sessions.get(leader.id, leader.epoch)
+    return session is not None and session.applied_offset >= context.min_isr_changes.last_offset(row.topic)
 
 
 def _moves_leader(record: PartitionChangeRecord, broker_id: int) -> bool:
@@ -116,26 +134,7 @@ def _change_isr(
     record = builder.build(row, target, ElectionType.ONLINE)
     if record is not None and record.leader == NO_LEADER:  # only then do the topic's configs matter
         record = builder.build(row, target, election_type(state, context.settings, row.topic))
-    if record is not None and not set(row.elr).issuperset(record.eligible_leader_replicas or ()):
-        _check_leader_knows_min_isr(state, row, context)
     return record
-
-
-def _check_leader_knows_min_isr(state: State, row: PartitionRow, context: DecisionContext) -> None:
-    """Raise RefusedError unless the partition's leader may make a replica eligible; see `min_isr_changes`."""
-    leader = find_broker(state, row.leader)
-    session = context.sessions.get(leader.id, leader.epoch)
-    if context.min_isr_changes.is_known_to(session, row.topic):
-        return
-
-    # A broker that was registered by hand need not follow the log, and its next heartbeat can be hours away.
-    has_reported_offset = session is not None and session.applied_offset >= 0
-    if not has_reported_offset and not is_kafka_broker(leader, context.settings.cluster_id):
-        return
-
-    if not context.options.check:
-        context.demoter.catch_ups.start(row, context.now)  # The follower stays in the ISR, although it lags.
-    raise errors.min_isr_not_applied(leader.id, row.name, context.min_isr_changes.last_offset(row.topic))
 
 
 def _check_isr_change(state: State, broker_id: int, row: PartitionRow, change: IsrChange) -> None:

@@ -175,17 +175,6 @@ def shrink_delayed(leader: int, partition: str) -> RefusedError:
     )
 
 
-def min_isr_not_applied(leader: int, partition: str, offset: int) -> RefusedError:
-    return RefusedError(
-        "INELIGIBLE_REPLICA",
-        f"broker {leader} cannot shrink the ISR of {partition} under min ISR yet, because it may have missed a change "
-        f"of min.insync.replicas: ask again after a heartbeat that shows offset {offset} as applied",
-        kafka=107,
-        retry=True,
-        details={"broker": leader},
-    )
-
-
 def ineligible_replica(broker_id: int, status: str) -> RefusedError:
     return RefusedError(
         "INELIGIBLE_REPLICA",
