@@ -53,6 +53,21 @@ def test_a_repair_is_counted(tmp_path):
 
 
 @pytest.mark.processes
+def test_an_unclean_election_is_counted_and_the_history_explains_it(tmp_path):
+    with open_nodes(tmp_path, count=1) as nodes:
+        leader = nodes.leader()
+        for broker_id in (11, 12):
+            leader.lines(f"BROKER REGISTER {broker_id} host=h port={broker_id} session=3600000")
+            leader.lines(f"BROKER HEARTBEAT {broker_id}")
+        leader.lines("TOPIC CREATE t assignment=[[11,12]]", "BROKER FENCE 12", "BROKER FENCE 11", "BROKER HEARTBEAT 12")
+        assert "\nyakt_unclean_leader_elections_total 0.0\n" in leader.get("/metrics").body
+        leader.lines("PARTITION LEADER t:0 unclean=true")
+        assert "\nyakt_unclean_leader_elections_total 1.0\n" in leader.get("/metrics").body
+        *_, offline, elected, _ok = leader.lines("HISTORY t:0")
+        assert (offline["isr"], elected["leader"]) == ([11], 12)
+
+
+@pytest.mark.processes
 def test_moved_leaders_and_reassignments_are_counted(tmp_path):
     with open_nodes(tmp_path, count=1) as nodes:
         leader = nodes.leader()

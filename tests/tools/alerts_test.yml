@@ -139,6 +139,22 @@ tests:
           - { labels: '{instance="a"}', value: 1 }
           - { labels: '{instance="b"}', value: 1 }
 
+  - name: one cluster has an unclean election, one had it before its first sample, and one long ago
+    interval: 1m
+    input_series:
+      - { series: 'yakt_unclean_leader_elections_total{job="yakt", instance="a"}', values: '0x80 1x20' }
+      - { series: 'yakt_unclean_leader_elections_total{job="yakt", instance="b"}', values: '0x80 1x20' }
+      - { series: 'yakt_unclean_leader_elections_total{job="yakt-2", instance="c"}', values: '_x80 7x20' }
+      - { series: 'process_start_time_seconds{job="yakt-2", instance="c"}', values: '_x80 4790x20' }
+      - { series: 'yakt_unclean_leader_elections_total{job="yakt-3", instance="d"}', values: '1x100' }
+      - { series: 'process_start_time_seconds{job="yakt-3", instance="d"}', values: '0x100' }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing", alertname="YaktUncleanElection"})
+        eval_time: 85m
+        exp_samples:
+          - { labels: '{job="yakt"}', value: 1 }
+          - { labels: '{job="yakt-2"}', value: 1 }
+
   - name: a clone runs beside a follower for five minutes, and another cluster has another problem
     interval: 30s
     input_series:

@@ -203,6 +203,20 @@ groups:
             Clients cannot produce to them or consume from them. `yakt partition list leaderless=true` lists them, and
             `yakt explain TOPIC:PARTITION` says which broker would help.
 
+      # After a power failure, the elections can come before a node's first sample, which `increase` does not see.
+      - alert: YaktUncleanElection
+        expr: >-
+          max by (job) (
+            increase(yakt_unclean_leader_elections_total[15m]) > 0
+            or (yakt_unclean_leader_elections_total > 0 and on (job, instance) time() - process_start_time_seconds < 900)
+          )
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: an unclean leader election may have lost acknowledged records."
+          description: >-
+            On a node's machine, `journalctl -u yakt -g 'unclean leader'` names partitions, and
+            `yakt history TOPIC:PARTITION` shows what led to the election. Tell the owners of those topics.
+
       - alert: YaktPartitionsBelowMinIsr
         expr: max by (job) (yakt_partitions_below_min_isr) > 0
         for: 1m

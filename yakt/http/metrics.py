@@ -290,6 +290,8 @@ class MetricsPage(Collector):
         text = "Number of partitions that are not led by their preferred replica."
         yield _gauge("yakt_partitions_not_preferred", text, counts.not_preferred)
         yield _gauge("yakt_partitions_reassigning", "Partitions that are being reassigned.", counts.reassigning)
+        text = "Number of unclean leader elections, which can lose acknowledged records, since this node started."
+        yield CounterMetricFamily("yakt_unclean_leader_elections", text, value=self._service.unclean_elections)
 
     def _degraded_brokers(self) -> Iterator[Metric]:
         image = self._service.image

@@ -17,6 +17,7 @@ from yakt.ids import Uuid
 from yakt.image.partition_counts import PartitionCounts
 from yakt.image.row_records import hash_partition
 from yakt.image.tables import Change, Journal, Overlay, PinnedRows, Rows, Table
+from yakt.image.unclean_elections import UncleanElections
 from yakt.metadata.directories import LOST
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionKey, PartitionRow
@@ -82,7 +83,7 @@ class Partitions(Rows[PartitionKey, PartitionRow]):
 
 
 class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
-    __slots__ = ("_by_broker", "_by_condition", "_kept", "_stale", "_swept", "_to_sweep", "counts")
+    __slots__ = ("_by_broker", "_by_condition", "_kept", "_stale", "_swept", "_to_sweep", "counts", "unclean_elections")
 
     def __init__(self, journal: Journal) -> None:
         super().__init__("partition", journal, hash_of=hash_partition, watched=True)
@@ -96,6 +97,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         self._kept: dict[PartitionKey, None] = {}
         self._by_condition: dict[int, dict[PartitionKey, None]] = {condition: {} for condition in CONDITIONS}
         self.counts = PartitionCounts()
+        self.unclean_elections = UncleanElections()
 
     def apply(self, changes: Iterable[Change]) -> None:
         super().apply(self._indexed(changes))
@@ -128,6 +130,8 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
                 before, after = conditions_of(old), conditions_of(row)
                 if before != after:
                     self._index(key, before, after)
+                if row.recovery:
+                    self.unclean_elections.note_change(old, row)
                 if old.replicas != row.replicas:
                     self._move(key, old.replicas, row.replicas)
                     stale += len(old.replicas)

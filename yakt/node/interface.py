@@ -157,6 +157,11 @@ class MetadataService(Protocol):
         ...
 
     @property
+    def unclean_elections(self) -> int:
+        """How many unclean elections of partition leaders this node has seen since it started."""
+        ...
+
+    @property
     def failed_decisions(self) -> int:
         """How many decisions of this node have failed because of a bug in YAKt."""
         ...

@@ -138,6 +138,15 @@ class LogView(ABC):
         return 0
 
     @property
+    def unclean_elections(self) -> int:
+        """How many unclean elections of partition leaders this node has seen since it started."""
+        return 0
+
+    def note_applied(self) -> None:
+        """The image has changed."""
+        return
+
+    @property
     def failed_decisions(self) -> int:
         """How many decisions of this node have failed because of a bug in YAKt."""
         return 0

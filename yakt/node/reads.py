@@ -59,6 +59,7 @@ class ReadService:
         """The image has changed."""
         self._logins.review()  # first, so that no watch shows more to somebody who is logged out
         self._hub.wake()
+        self.view.note_applied()
 
     def submit_nowait(self, submission: Submission) -> None:
         """See `MetadataService.submit_nowait`."""
@@ -115,6 +116,11 @@ class ReadService:
     def repairs(self) -> int:
         """See `MetadataService.repairs`."""
         return self.view.repairs
+
+    @property
+    def unclean_elections(self) -> int:
+        """See `MetadataService.unclean_elections`."""
+        return self.view.unclean_elections
 
     @property
     def failed_decisions(self) -> int:

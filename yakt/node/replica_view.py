@@ -8,6 +8,7 @@ from yakt.node.log_view import LogView
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.request_groups import ReadGroup
 from yakt.node.scrubber import Scrubber
+from yakt.node.unclean_election_log import UncleanElectionLog
 from yakt.raft.statistics import Statistics
 
 
@@ -17,6 +18,12 @@ class ReplicaView(LogView):
 
     driver: Driver
     scrubber: Scrubber
+    unclean_election_log: UncleanElectionLog = attrs.field(
+        init=False, default=attrs.Factory(lambda self: UncleanElectionLog(self.driver), takes_self=True)
+    )
+
+    def note_applied(self) -> None:
+        self.unclean_election_log.note_applied()
 
     def submit_reads(self, group: ReadGroup, options: Options) -> None:
         if options.min_offset is not None:
@@ -43,6 +50,10 @@ class ReplicaView(LogView):
     @property
     def elections(self) -> int:
         return self.driver.elections
+
+    @property
+    def unclean_elections(self) -> int:
+        return self.unclean_election_log.count
 
     @property
     def repairs(self) -> int:
