@@ -183,28 +183,61 @@ class RaftCore:
         """Take the role that the state on disk allows. Returns the first effects."""
         quorum = self.quorum
         effects = Effects(now)
-        before = quorum.role
+        role_before = quorum.role
+
+        # Trust comes first, because a node that has given way must not take a role in which it stands for election.
         quorum.trust.on_started(effects, self._given_way_by)
         transitions.take_initial_role(quorum, effects)
+
+        # Records that are known to be committed can be replayed without waiting for a leader.
         if quorum.high_watermark > 0:
             effects.add(Commit(quorum.high_watermark))
-        if quorum.is_voter and not quorum.voters.others:
-            log = quorum.log
-            is_new = not log.end_offset or (log.end_offset == log.start_offset and not quorum.voters.is_in_log)
-            role, wait, is_repaired = quorum.role, quorum.config.founding_wait, is_repair(quorum.trust.lineage_id)
-            # A restored or recovered node that has led before waits only if it knows other nodes that could answer.
-            if wait and (
-                (isinstance(role, Unattached) and (is_new or is_repaired))
-                or (isinstance(role, Resigned) and is_repaired and quorum.reachable)
-            ):
-                role.deadline = Instant(now + wait)
-                self._waits_for_rival_until = Instant(now + RIVAL_WAITS * wait)
-            else:
-                vote.start_election(quorum, effects)
-        self._enter_role(effects, before)
+
+        is_only_voter = quorum.is_voter and not quorum.voters.others
+        if is_only_voter:
+            self._start_as_only_voter(effects)
+        self._enter_role(effects, role_before)
+
+        # An only voter that leads already has appended its LeaderChange record, so the first sync is due.
         if quorum.log.flushed_end < quorum.log.end_offset:
             quorum.pace.sync_since = now
         return effects.in_order
+
+    def _start_as_only_voter(self, effects: Effects) -> None:
+        """Lead at once, since no other vote is needed, unless the real cluster may be running elsewhere.
+
+        In that case the role's timer starts the election later, so that the nodes of that cluster can connect first.
+        """
+        quorum = self.quorum
+        wait = quorum.config.founding_wait
+        if not wait or not self._may_have_rival():
+            vote.start_election(quorum, effects)
+            return
+
+        assert isinstance(quorum.role, Unattached | Resigned)
+        quorum.role.deadline = Instant(effects.now + wait)
+        # If a lineage with more voters does connect, `_compare_lineages` may extend the wait up to this time.
+        self._waits_for_rival_until = Instant(effects.now + RIVAL_WAITS * wait)
+
+    def _may_have_rival(self) -> bool:
+        """Whether this node, which has just started, may be the only voter by mistake."""
+        quorum = self.quorum
+        log = quorum.log
+        is_restored_or_recovered = is_repair(quorum.trust.lineage_id)
+
+        match quorum.role:
+            case Unattached():
+                # An empty log may be on the replaced disk of a cluster's first node.
+                is_empty = log.end_offset == 0
+                # A restore leaves only a snapshot, and takes the voters from a configuration that may omit some. This
+                # also recognizes the restores of earlier releases, whose lineage ids do not show them.
+                looks_restored = log.end_offset == log.start_offset and not quorum.voters.is_in_log
+                return is_empty or looks_restored or is_restored_or_recovered
+            case Resigned():
+                # This node led until it stopped. It waits again only if it knows other nodes that could answer.
+                return is_restored_or_recovered and bool(quorum.reachable)
+            case _:
+                return False
 
     def step(self, now: Instant, event: Event) -> list[Effect]:
         """Handle one event at the time `now`, which never decreases. Returns what to do, in order.
@@ -212,40 +245,61 @@ class RaftCore:
         Raises AssertionError in cases that a correct driver never causes. The node must then stop.
         """
         quorum = self.quorum
-        voters, log, pace = quorum.voters, quorum.log, quorum.pace
+        voters = quorum.voters
+        log = quorum.log
+        pace = quorum.pace
         effects = Effects(now)
-        before, voters_before, had_log = quorum.role, voters.record, log.end_offset > 0
+
+        # Many handlers can change these three. What follows from such a change is done once, after the event.
+        role_before = quorum.role
+        voters_before = voters.record
+        had_log = log.end_offset > 0
+
         # Every commit needs several events of these three types. Comparing types is much faster than pattern matching.
         if type(event) is Received:
-            source, leader_id = event.source, quorum.election.leader_id
-            if isinstance(source, int):  # An outside observer changes no state, and is always answered.
-                if quorum.trust.drops(effects, source, event.message, quorum.epoch, leader_id):
+            source = event.source
+            message = event.message
+            if isinstance(source, int):  # A node. An outside observer changes no state, and is always answered.
+                # Raft would believe any higher epoch, even one of another lineage.
+                if quorum.trust.drops(effects, source, message, quorum.epoch, quorum.election.leader_id):
                     return effects.in_order
-                if pace.sync_since != NEVER and quorum.disk_hangs(now) and slow_disk.sits_out(quorum, event.message):
+                # Storing a vote or an epoch on a disk that hangs would block the whole node.
+                disk_hangs = pace.sync_since != NEVER and quorum.disk_hangs(now)
+                if disk_hangs and slow_disk.sits_out(quorum, message):
                     return effects.in_order
-                quorum.unreachable.discard(source)
-            self._receive(effects, source, event.message, event.correlation)
+                quorum.unreachable.discard(source)  # The sender is alive, so an election may wait for its vote.
+            self._receive(effects, source, message, event.correlation)
         elif type(event) is Flushed:
             self._on_flushed(effects, event.end_offset)
         elif type(event) is Proposed:
             self._propose(effects, event)
         else:
             self._take_rare(effects, event)
+            # A hello may have shown that another cluster serves in place of this node, which must then stop leading.
             if quorum.trust.disk_status in SIDELINED:
                 transitions.become_observer(quorum, effects)
+
+        # Which peers are distrusted depends on the voters' disks, and on whether this node has a log to protect.
         if voters.record is not voters_before:
             effects.add(ChangeVoters())
-        if voters.record is not voters_before or had_log != (log.end_offset > 0):
             quorum.trust.judge_peers()
-        if log.flushed_end < log.end_offset or pace.is_probing:
-            if pace.sync_since == NEVER:
-                pace.sync_since = now
-        else:
+        elif had_log != (log.end_offset > 0):
+            quorum.trust.judge_peers()
+
+        # Time each sync from the step in which it became due. That is how a slow or hanging disk is noticed.
+        awaits_sync = log.flushed_end < log.end_offset or pace.is_probing
+        if not awaits_sync:
             pace.sync_since = NEVER
+        elif pace.sync_since == NEVER:
+            pace.sync_since = now
+
+        # A leader that has removed itself from the voters leads until that record is committed.
         if not voters.includes_me:
             voter_changes.resign_if_removed(quorum, effects)
-        if quorum.role is not before:
-            self._enter_role(effects, before)
+
+        # A step can pass through several roles. This comes last, so that the requests are those of the final one.
+        if quorum.role is not role_before:
+            self._enter_role(effects, role_before)
         return effects.in_order
 
     def _take_rare(self, effects: Effects, event: RareEvent) -> None:
@@ -359,8 +413,12 @@ class RaftCore:
         role = quorum.role
         has_hung = quorum.disk_hangs(effects.now)
         quorum.pace.on_synced(effects.now)
-        if not quorum.log.flush(end_offset) and not has_hung:
+
+        # A probe makes no record durable. But if it hung, a follower must tell its leader that the disk works again.
+        is_more_durable = quorum.log.flush(end_offset)
+        if not is_more_durable and not has_hung:
             return
+
         if isinstance(role, Leader):
             fetch.advance_high_watermark(quorum, effects, role)
         elif isinstance(role, Follower) and role.download is None and end_offset == quorum.log.end_offset:
@@ -370,48 +428,119 @@ class RaftCore:
     def _on_timer(self, effects: Effects) -> None:
         """Do what is due by now. Does nothing if it is called too early."""
         quorum = self.quorum
-        now = effects.now
-        quorum.extend_timers_after_pause(now, late=now - self.deadline)
-        may_begin_epoch = quorum.epoch < EPOCH_MAX and not quorum.disk_hangs(now)
+
+        # A timer that fires very late shows that this node was paused, and not that the others were silent.
+        quorum.extend_timers_after_pause(effects.now, late=effects.now - self.deadline)
+
         match quorum.role:
             case Leader() as leader:
-                if now >= leader.check_quorum_deadline and quorum.needs_others:
-                    transitions.become_resigned(quorum, effects)
-                    return
-                if quorum.pace.sync_since != NEVER and slow_disk.give_way_if_due(quorum, effects, leader):
-                    return
-                parked_fetches.on_timer(quorum, effects, leader)
-                if now >= leader.spared_until and leader.open_read_round is not None:
-                    reads.send_round(quorum, effects, leader)
-                if now >= leader.begin_at:
-                    quorum_epoch.send_begin_requests(quorum, effects, leader)
-                leadership_transfer.on_timer(quorum, effects, leader)
-            case Follower() | Unattached() as role:
-                if now >= role.deadline:
-                    if quorum.may_stand and not quorum.is_shutting_down and may_begin_epoch:
-                        if isinstance(role, Follower):
-                            quorum.unreachable.add(role.leader_id)
-                        vote.start_election(quorum, effects)
-                        return
-                    role.deadline = quorum.fetch_deadline(now)
-                    if isinstance(role, Follower) and not quorum.may_stand:
-                        role.leader_contact = LeaderContact.SEARCHING
-                        role.download, role.inflight, role.request_at = None, None, now
-                    elif isinstance(role, Follower) and not may_begin_epoch:
-                        role.leader_contact = LeaderContact.LOST
-                if now >= role.request_at:
-                    self._send_requests(effects)
-                if isinstance(role, Follower) and now >= role.read_index_at:
-                    reads.send_read_index(quorum, effects, role)
+                self._on_leader_timer(effects, leader)
+            case Follower() as follower:
+                self._on_follower_timer(effects, follower)
+            case Unattached() as unattached:
+                self._on_unattached_timer(effects, unattached)
             case Prospective() | Candidate() as role:
                 vote.on_timer(quorum, effects, role)
-            case Resigned() as role:
-                if now >= role.deadline and not may_begin_epoch:
-                    role.deadline = quorum.election_deadline(now)
-                elif now >= role.deadline:
-                    transitions.end_resignation(quorum, effects)
-                elif now >= role.request_at:
-                    quorum_epoch.send_end_requests(quorum, effects, role)
+            case Resigned() as resigned:
+                self._on_resigned_timer(effects, resigned)
+
+    def _on_leader_timer(self, effects: Effects, leader: Leader) -> None:
+        quorum = self.quorum
+        now = effects.now
+
+        # Check-quorum: no majority has fetched in time, so nothing can be committed. If this node went on leading,
+        # the voters that still hear from it would refuse to elect another.
+        if now >= leader.check_quorum_deadline and quorum.needs_others:
+            transitions.become_resigned(quorum, effects)
+            return
+
+        # A leader decides nothing during a sync, so it resigns if its disk alone keeps the quorum waiting.
+        awaits_sync = quorum.pace.sync_since != NEVER
+        if awaits_sync and slow_disk.give_way_if_due(quorum, effects, leader):
+            return
+
+        parked_fetches.on_timer(quorum, effects, leader)
+
+        # A read round may have gone only to the fastest voters. They have not confirmed it, so ask the others too.
+        if now >= leader.spared_until and leader.open_read_round is not None:
+            reads.send_round(quorum, effects, leader)
+
+        # A voter that does not fetch may never have heard of this leader.
+        if now >= leader.begin_at:
+            quorum_epoch.send_begin_requests(quorum, effects, leader)
+
+        leadership_transfer.on_timer(quorum, effects, leader)  # This may end the leadership, so it comes last.
+
+    def _on_follower_timer(self, effects: Effects, follower: Follower) -> None:
+        quorum = self.quorum
+        now = effects.now
+
+        is_leader_gone = now >= follower.deadline
+        if is_leader_gone:
+            if self._may_start_election(now):
+                quorum.unreachable.add(follower.leader_id)  # The election does not wait for the old leader's vote.
+                vote.start_election(quorum, effects)
+                return
+            self._wait_for_next_leader(now, follower)
+
+        # Repeat the requests that failed or were not answered.
+        if now >= follower.request_at:
+            self._send_requests(effects)
+        if now >= follower.read_index_at:
+            reads.send_read_index(quorum, effects, follower)
+
+    def _wait_for_next_leader(self, now: Instant, follower: Follower) -> None:
+        """The leader is gone, and this node cannot stand for election. If it is merely shutting down, it only waits."""
+        quorum = self.quorum
+        follower.deadline = quorum.fetch_deadline(now)
+
+        if not quorum.may_stand:
+            # A new leader announces itself to voters only. So an observer gives up its requests to the old leader, and
+            # starts to ask random nodes.
+            follower.leader_contact = LeaderContact.SEARCHING
+            follower.download = None
+            follower.inflight = None
+            follower.request_at = now
+        elif not self._may_begin_epoch(now):
+            # This voter stays a follower, but must not go on sending its clients to the old leader.
+            follower.leader_contact = LeaderContact.LOST
+
+    def _on_unattached_timer(self, effects: Effects, unattached: Unattached) -> None:
+        quorum = self.quorum
+        now = effects.now
+
+        if now >= unattached.deadline:
+            if self._may_start_election(now):
+                vote.start_election(quorum, effects)
+                return
+            unattached.deadline = quorum.fetch_deadline(now)  # Look again later: the disk may recover, for example.
+
+        # Fetch from a random node, whose response names the leader if it knows one.
+        if now >= unattached.request_at:
+            self._send_requests(effects)
+
+    def _on_resigned_timer(self, effects: Effects, resigned: Resigned) -> None:
+        quorum = self.quorum
+        now = effects.now
+
+        if now >= resigned.deadline:
+            # No successor has announced itself. This node may stand again, but only in a later epoch.
+            if self._may_begin_epoch(now):
+                transitions.end_resignation(quorum, effects)
+            else:
+                resigned.deadline = quorum.election_deadline(now)
+        elif now >= resigned.request_at:
+            # A voter that has missed the resignation would wait for its whole fetch timeout.
+            quorum_epoch.send_end_requests(quorum, effects, resigned)
+
+    def _may_start_election(self, now: Instant) -> bool:
+        """Whether this node may stand for election now. A node that is shutting down would not stay to lead."""
+        quorum = self.quorum
+        return quorum.may_stand and not quorum.is_shutting_down and self._may_begin_epoch(now)
+
+    def _may_begin_epoch(self, now: Instant) -> bool:
+        """Whether the next epoch can be stored: it must fit into 32 bits, and a hanging disk would block the node."""
+        return self.quorum.epoch < EPOCH_MAX and not self.quorum.disk_hangs(now)
 
     def _send_requests(self, effects: Effects) -> None:
         """Send the requests that belong to the current role."""
@@ -443,23 +572,31 @@ class RaftCore:
 
     def _on_peer_met(self, effects: Effects, event: PeerMet) -> None:
         """Process a peer's hello. Its endpoints and supported versions are ignored if it is of another lineage."""
-        quorum, replica = self.quorum, event.peer
-        if replica.id == quorum.me.id:
+        quorum = self.quorum
+        peer = event.peer
+        if peer.id == quorum.me.id:
             return
-        quorum.trust.on_peer_met(effects, replica, event.standing, quorum.epoch, is_leader=self.is_leader)
-        if quorum.trust.is_stranger(replica.id):
+
+        quorum.trust.on_peer_met(effects, peer, event.standing, quorum.epoch, is_leader=self.is_leader)
+        if quorum.trust.is_stranger(peer.id):
             self._compare_lineages(effects, event.standing)
             return
-        if quorum.epoch < (ahead := quorum.trust.epoch_of_empty_voters()) < EPOCH_MAX:
-            transitions.become_unattached(quorum, effects, Epoch(ahead + 1))  # They may know a leader of `ahead`.
-        if isinstance(quorum.role, Unattached) and quorum.role.deadline == NEVER and quorum.may_stand:
-            quorum.role.deadline = quorum.election_deadline(effects.now)  # This node is a voter after all.
-        voter_records.on_peer_info(
-            quorum, replica, VoterInfo(event.endpoints, event.kraft_versions, event.peer_address)
-        )
-        if isinstance(quorum.role, Leader):
-            voter_changes.forget_other_disks(quorum.role, replica)
-        elif isinstance(quorum.role, Prospective | Candidate) and quorum.is_elected_by(quorum.role.granted):
+
+        # A restored node needs the votes of the empty voters, which cannot go back to its epoch. So it moves past
+        # theirs, in which they may have voted or may know a leader.
+        their_epoch = quorum.trust.epoch_of_empty_voters()
+        if quorum.epoch < their_epoch < EPOCH_MAX:
+            transitions.become_unattached(quorum, effects, Epoch(their_epoch + 1))
+
+        # An observer has no election timer. The hello may have shown that this node is a voter after all.
+        role = quorum.role
+        if isinstance(role, Unattached) and role.deadline == NEVER and quorum.may_stand:
+            role.deadline = quorum.election_deadline(effects.now)
+
+        voter_records.on_peer_info(quorum, peer, VoterInfo(event.endpoints, event.kraft_versions, event.peer_address))
+        if isinstance(role, Leader):
+            voter_changes.forget_other_disks(role, peer)  # An earlier disk of the peer must not be added as a voter.
+        elif isinstance(role, Prospective | Candidate) and quorum.is_elected_by(role.granted):
             vote.count_votes(quorum, effects)  # One of the granted votes came from a disk that is now proven.
 
     def _compare_lineages(self, effects: Effects, hello: PeerState | None) -> None:
@@ -509,23 +646,31 @@ class RaftCore:
         quorum = self.quorum
         role = quorum.role
         if not isinstance(source, int):
-            return
+            return  # This node sends no requests to an outside observer.
         quorum.unreachable.add(source)
         quorum.linked.discard(source)
+
         if isinstance(role, Prospective | Candidate) and quorum.is_elected_by(role.granted):
             vote.count_votes(quorum, effects)  # The votes did not count while a restored node was connected.
         if not isinstance(role, Follower | Unattached):
-            return  # These roles repeat their requests by timer, and when the peer is connected again.
+            return  # The other roles repeat their requests by timer, and when the peer is connected again.
+
+        # Fetch again soon, without waiting for the lost request to time out.
         retry_at = Instant(effects.now + quorum.config.retry_backoff)
         if role.inflight is not None and role.inflight.to == source:
             role.inflight = None
             role.request_at = retry_at
+
         if isinstance(role, Follower) and role.leader_id == source:
+            # The leader's process has probably ended: grant pre-votes from now on, and ask for them after a short
+            # wait. If the leader is alive, the voters that still hear from it will refuse.
             if role.leader_contact is LeaderContact.CONFIRMED:
                 role.leader_contact = LeaderContact.UNCONFIRMED
             if quorum.may_stand:
                 quorum.fast_election_round = max(quorum.fast_election_round, 1)
                 role.deadline = min(role.deadline, quorum.fast_election_deadline(effects.now))
+
+            # A ReadIndex request was lost with the connection too.
             if role.read_index is not None:
                 role.read_index = None
                 role.read_index_at = retry_at

@@ -168,8 +168,12 @@ def on_response(quorum: Quorum, effects: Effects, source: Source, response: Fetc
     request = inflight.request
     role = quorum.role
     assert isinstance(role, (Follower, Unattached))
+
+    # Even an error can name a later epoch or the leader. The new role then sends its own request.
     if transitions.learn_leader(quorum, effects, response.epoch, response.leader_id):
         return
+
+    # Only a successful response of the current leader may change the log. After any other, pause and ask again.
     if (
         response.error is not Error.NONE
         or response.epoch != quorum.epoch
@@ -180,12 +184,17 @@ def on_response(quorum: Quorum, effects: Effects, source: Source, response: Fetc
         pause = quorum.config.retry_backoff if isinstance(role, Follower) else quorum.config.election_retry
         role.request_at = Instant(effects.now + pause)
         return
+
+    # The leader is alive. The next request returns its read round, which confirms its reads.
     confirm_leader(quorum, effects, role)
     if response.read_round > role.read_round:
         role.read_round = response.read_round
+
+    # The response has nothing for the log if the request was only a keep-alive, or the log has changed since.
     if request.state is not READY or not _matches_log(quorum, request):
         role.request_at = Instant(effects.now + quorum.config.request_timeout)  # `Flushed` may send it earlier.
         return
+
     if response.diverging is not None:
         if not _truncate(quorum, effects, role, response.diverging):
             return
@@ -193,6 +202,7 @@ def on_response(quorum: Quorum, effects: Effects, source: Source, response: Fetc
         _begin_download(quorum, effects, role, response.snapshot_id)
         return
     else:
+        # The leader has found no mismatch. Only now does its high watermark apply to this node's records.
         role.is_log_prefix = True
         assert type(response.records) is not LogRange, "the response has no records, only their range"
         if response.records and not _append(quorum, effects, role, response.records):
@@ -200,6 +210,8 @@ def on_response(quorum: Quorum, effects: Effects, source: Source, response: Fetc
             return
         if response.high_watermark is not None:
             quorum.learn_high_watermark(effects, response.high_watermark)
+
+    # This fetches at once, unless new records must be flushed first.
     role.request_at = Instant(effects.now + quorum.config.request_timeout)
     send_request(quorum, effects, role)
 
@@ -228,20 +240,37 @@ def _truncate(quorum: Quorum, effects: Effects, role: Follower, point: OffsetAnd
 
 def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_id: OffsetAndEpoch) -> None:
     """At the end of this step, the core sends the first FetchSnapshot."""
-    damaged = quorum.damaged_download
-    is_damaged = damaged is not None and (damaged.snapshot_id, damaged.epoch) == (snapshot_id, quorum.epoch)
+    # A correct leader can continue this node's committed records, and needs no snapshot that ends among them.
     if snapshot_id.offset <= quorum.high_watermark:
         _refuse(quorum, effects, role, snapshot_id.offset)
-    elif not 0 <= snapshot_id.epoch <= quorum.epoch or (damaged and is_damaged and effects.now < damaged.retry_at):
+        return
+
+    # Go on fetching: the leader may offer a better snapshot later.
+    has_possible_epoch = 0 <= snapshot_id.epoch <= quorum.epoch
+    if not has_possible_epoch or _was_damaged_lately(quorum, effects.now, snapshot_id):
         role.request_at = Instant(effects.now + quorum.config.request_timeout)
-    elif quorum.trust.must_meet_again(role.leader_id):
+        return
+
+    # A node that starts with a snapshot takes its lineage from the leader's hello, so it needs one that names it.
+    if quorum.trust.must_meet_again(role.leader_id):
         effects.add(Disconnect(role.leader_id))
         role.request_at = Instant(effects.now + quorum.config.request_timeout)
-    else:
-        last = quorum.last_download
-        if last is None or (last.snapshot_id, last.epoch) != (snapshot_id, quorum.epoch):
-            quorum.last_download = SnapshotDownload(snapshot_id, quorum.epoch)
-        role.download, role.request_at = quorum.last_download, effects.now
+        return
+
+    # A download is resumed only in the same epoch, because another leader's file may have other bytes.
+    last = quorum.last_download
+    if last is None or (last.snapshot_id, last.epoch) != (snapshot_id, quorum.epoch):
+        quorum.last_download = SnapshotDownload(snapshot_id, quorum.epoch)
+    role.download = quorum.last_download
+    role.request_at = effects.now
+
+
+def _was_damaged_lately(quorum: Quorum, now: Instant, snapshot_id: OffsetAndEpoch) -> bool:
+    """Whether this leader's copy of the snapshot was corrupt, and it is too early to download it again."""
+    damaged = quorum.damaged_download
+    if damaged is None or now >= damaged.retry_at:
+        return False
+    return damaged.snapshot_id == snapshot_id and damaged.epoch == quorum.epoch
 
 
 def _refuse(quorum: Quorum, effects: Effects, role: Follower, offset: Offset) -> None:
@@ -271,11 +300,15 @@ def _append(quorum: Quorum, effects: Effects, role: Follower, batches: Sequence[
             break
         if (batch.control or batch.leader_epoch != log.last_epoch) and not _is_well_formed(quorum, batch):
             break
+
+        # With its first record, this node joins the leader's lineage.
         if log.end_offset == 0:
             first = batch.control[0] if batch.control and isinstance(batch.control[0], LeaderChange) else None
             quorum.trust.join(effects, role.leader_id, quorum.linked, first, quorum.election.voted)
+        # While the log has no Voters record, the current leader's LeaderChange record says who the voters are.
         if batch.control and batch.leader_epoch == quorum.epoch and isinstance(batch.control[0], LeaderChange):
             quorum.trust.take_voters(effects, batch.control[0].voters)
+
         quorum.append(batch)
         appended.append(batch)
     if appended:
@@ -376,12 +409,15 @@ def find_voter(
         and replica is not None
         and (voters.includes(replica) or quorum.trust.admit_voter(effects, replica, quorum.epoch))
     ):
+        # A voter that refuses this leader's log helps to commit nothing, so it does not count for check-quorum.
         if type(request) is not FetchRequest or request.state is not FetcherState.REFUSING:
             leader.fetched.add(source)
+        # Once a majority has fetched, including this leader if it is a voter, the timer and the count start again.
         if len(leader.fetched) + voters.includes_me >= voters.majority:
             leader.fetched.clear()
             leader.check_quorum_deadline = quorum.check_quorum_deadline(effects.now)
         return leader.followers.get(source)
+
     if replica is not None:
         _find_observer(quorum, effects.now, leader, replica)
     return None
@@ -447,61 +483,93 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
         refusal = parked_fetches.error_response(quorum, error)
         effects.add(Send(source, for_asker(quorum, source, request, refusal), correlation))
         return
-    voter = find_voter(quorum, effects, leader, request, source)
-    progress = leader.observers.get(request.replica) if voter is None and request.replica is not None else voter
+
+    # The sender is a voter, another node of the cluster, or an outside observer such as a broker. The leader tracks
+    # the progress of every sender that names itself.
+    is_node = isinstance(source, int)
+    progress = find_voter(quorum, effects, leader, request, source)
+    is_voter = progress is not None
+    if not is_voter and request.replica is not None:
+        progress = leader.observers.get(request.replica)
+
+    # What the sender says about itself is needed for HEALTH, and to choose a successor.
     if progress is not None:
-        progress.state, progress.unlinked, progress.abstains = request.state, request.unlinked, request.abstains
+        progress.state = request.state
+        progress.unlinked = request.unlinked
+        progress.abstains = request.abstains
         progress.lacks_room = request.lacks_room
     if request.state is not READY:
-        _on_sign_of_life(quorum, effects, leader, source, request, correlation, progress)
+        _on_keep_alive(quorum, effects, leader, source, request, correlation, progress)
         return
-    if voter is None and isinstance(source, int) and not quorum.log.flushed_end:
-        # The first record names the lineage. If this node lost it, the voters would bootstrap the cluster again under
-        # another name. A voter that has the record prevents that with its vote, but an observer would be left in the
-        # old lineage.
+
+    # The first record names the lineage, and an observing node gets it only once it is durable here. If this node lost
+    # it, the voters would bootstrap the cluster again under another name. A voter that has the record prevents that
+    # with its vote, but an observer would be left in the old lineage.
+    if is_node and not is_voter and not quorum.log.flushed_end:
         effects.add(Send(source, parked_fetches.error_response(quorum, Error.BROKER_NOT_AVAILABLE), correlation))
         return
+
+    # Raft's consistency check: the fetch offset counts only if the sender's log is a prefix of this one. Otherwise the
+    # sender must truncate or download a snapshot. It is then alive, but has not caught up with any offset.
     mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch, request.mark)
     if mismatch is not None:
-        point = quorum.log.end_of_epoch(request.last_fetched_epoch)
-        if (
-            isinstance(mismatch, NeedsSnapshot)
-            and isinstance(source, int)
-            and point.offset < (request.high_watermark or 0)
-        ):
-            # A snapshot would hide from the follower that this log lacks its committed records.
-            mismatch = Diverges(point)
+        if is_node:
+            mismatch = _reveal_missing_commits(quorum, request, mismatch)
         if progress is not None:
             _note_fetch_time(effects.now, progress, Offset(-1), quorum.log.end_offset)
         effects.add(Send(source, _mismatch_response(quorum, leader, mismatch), correlation))
         return
+
     if progress is not None:
         _note_fetch_time(effects.now, progress, request.fetch_offset, quorum.log.end_offset)
+        # By returning a read round, the sender shows that it still followed this leader after that round began.
         if progress.read_round < request.read_round <= leader.read_round:
             progress.read_round = request.read_round
-    if voter is None:
-        if progress is not None:
-            progress.end_offset = request.fetch_offset
-    else:
-        if request.fetch_offset >= voter.end_offset:
-            voter.end_offset = request.fetch_offset
-            voter.fell_back = False
+        if is_voter:
+            _acknowledge(quorum, effects, leader, progress, request.fetch_offset)
         else:
-            voter.fell_back = True
-        if voter.end_offset > quorum.high_watermark:
-            advance_high_watermark(quorum, effects, leader)
-        if leader.open_read_round is not None:
-            reads.confirm(quorum, effects, leader)
-    if not isinstance(source, int):
+            progress.end_offset = request.fetch_offset  # No commit rests on this offset, so it may decrease.
+
+    # An outside observer has done its waiting before it reached the core, and gets committed records only.
+    if not is_node:
         effects.add(Send(source, parked_fetches.committed_response(quorum, leader, request), correlation))
         return
-    old = leader.parked.pop(source, None)
-    if old is not None and old.correlation != correlation:
-        effects.add(Send(source, parked_fetches.response_to(quorum, leader, old.request), old.correlation))
-    parked_fetches.respond_or_park(quorum, effects, leader, source, request, correlation, is_voter=voter is not None)
+
+    # A node has at most one parked fetch. The one that is replaced gets its response, unless this request repeats it.
+    replaced = leader.parked.pop(source, None)
+    if replaced is not None and replaced.correlation != correlation:
+        effects.add(Send(source, parked_fetches.response_to(quorum, leader, replaced.request), replaced.correlation))
+    parked_fetches.respond_or_park(quorum, effects, leader, source, request, correlation, is_voter=is_voter)
 
 
-def _on_sign_of_life(
+def _acknowledge(quorum: Quorum, effects: Effects, leader: Leader, voter: ReplicaProgress, end_offset: Offset) -> None:
+    """A voter has all records below `end_offset` on disk. Its fetch may complete a majority for records or reads."""
+    # Commits may rest on an earlier acknowledgement, so a lower one is only reported. The request came late, or the
+    # voter's disk has lost records.
+    voter.fell_back = end_offset < voter.end_offset
+    if not voter.fell_back:
+        voter.end_offset = end_offset
+
+    if voter.end_offset > quorum.high_watermark:
+        advance_high_watermark(quorum, effects, leader)
+    if leader.open_read_round is not None:
+        reads.confirm(quorum, effects, leader)
+
+
+def _reveal_missing_commits(quorum: Quorum, request: FetchRequest, mismatch: Mismatch) -> Mismatch:
+    """Name the point of divergence instead of a snapshot, if this log lacks records that the node knows as committed.
+
+    A disk that was rolled back can elect such a leader. Its snapshot would silently replace those records, whereas
+    the node refuses to truncate them (`_truncate`).
+    """
+    common_end = quorum.log.end_of_epoch(request.last_fetched_epoch)
+    lacks_committed = common_end.offset < (request.high_watermark or 0)
+    if lacks_committed and isinstance(mismatch, NeedsSnapshot):
+        return Diverges(common_end)
+    return mismatch
+
+
+def _on_keep_alive(
     quorum: Quorum,
     effects: Effects,
     leader: Leader,
@@ -520,6 +588,8 @@ def _on_sign_of_life(
             progress.read_round = request.read_round
         if leader.open_read_round is not None:
             reads.confirm(quorum, effects, leader)
+
+    # A sender that is RECEIVING already has a response on its way.
     if request.state is not FetcherState.RECEIVING:
         response = FetchResponse(quorum.me.id, quorum.epoch, read_round=leader.read_round)
         effects.add(Send(source, response, correlation))

@@ -156,11 +156,13 @@ def count_votes(quorum: Quorum, effects: Effects) -> None:
             transitions.become_candidate(quorum, effects)
         elif _cannot_win(quorum, role):
             transitions.end_pre_vote(quorum, effects)
-    role = quorum.role
+
+    role = quorum.role  # This node may just have become a candidate, with its own vote.
     if isinstance(role, Candidate):
         if quorum.is_elected_by(role.granted):
             transitions.become_leader(quorum, effects)
         elif _cannot_win(quorum, role):
+            # Try again after a short random wait, instead of the rest of the election timeout.
             quorum.fast_election_round += 1
             role.deadline = min(role.deadline, quorum.fast_election_deadline(effects.now))
 
