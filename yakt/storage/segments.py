@@ -119,14 +119,18 @@ class SegmentedLog:
             assert batch.base_offset == self.end_offset, (
                 f"{batch} does not start at the end of the log, {self.end_offset}"
             )
+
+            # Batches are collected for a single write. A new epoch or segment syncs the file, so they go out before it.
             if not self.epochs or batch.leader_epoch != self.epochs[-1].epoch:
                 self._write(active, pieces)
                 pending = 0
                 self._begin_epoch(batch)
-            if active.size + pending + batch.size > self.segment_bytes and active.size + pending > 0:
+            used = active.size + pending
+            if used + batch.size > self.segment_bytes and used > 0:  # An empty segment takes a batch of any size.
                 self._write(active, pieces)
                 pending = 0
                 active = self._roll()
+
             active.note(batch.base_offset, active.size + pending)
             pieces += (wire.head(batch), batch.body)
             pending += batch.size
@@ -245,11 +249,16 @@ class SegmentedLog:
         # This raises if no batch starts there, before anything has changed.
         position = self._position_of(self._segment_of(end_offset), end_offset)
         self.tail.drop_from(end_offset)
+
+        # A running flush does not cover the new records that will get the same offsets.
         if self._flush is not None:
             self._flush.end_offset = min(self._flush.end_offset, end_offset)
+
         # The records that stay must be durable first. Otherwise a crash could leave damaged records before valid ones.
         self._opened(self.segments[-1]).sync()
         self.flushed_offset = end_offset
+
+        # Several files change. If the node crashes before the final `save`, the next start completes the truncation.
         self.point.intend_truncate(end_offset)
         self.cut_files(end_offset, position)
         self.end_offset = end_offset
@@ -313,9 +322,11 @@ class SegmentedLog:
 
     def raise_first_epoch(self) -> None:
         """Remove the epochs that ended before the log start, and let the first one that is left start there."""
+        # The first segment may still hold batches from before the log start, and reads check their epochs too.
         trimmed = [entry for entry in self.stored_epochs if entry.offset < self.start_offset]
-        first = bisect_right(trimmed, self.segments[0].base_offset, key=lambda entry: entry.offset)
-        self._trimmed_epochs = trimmed[max(0, first - 1) :]
+        index_of_first_batch = bisect_right(trimmed, self.segments[0].base_offset, key=lambda entry: entry.offset) - 1
+        self._trimmed_epochs = trimmed[max(0, index_of_first_batch) :]
+
         while len(self.epochs) > 1 and self.epochs[1].offset <= self.start_offset:
             self.epochs.pop(0)
         if self.epochs and self.epochs[0].offset < self.start_offset:
