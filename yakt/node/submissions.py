@@ -255,7 +255,7 @@ class _Progress:
     _can_start: bool = True
     """Whether the last group that was started is answered."""
     _is_starting: bool = False
-    _is_current: bool = False
+    _has_current_acls: bool = False
     """Whether this node has all ACLs that were acknowledged before the next request was refused for the first time."""
     _kind: Way = "admin"
     _end: int = 0
@@ -290,12 +290,16 @@ class _Progress:
             self._kind, self._end = next_group(requests, start, oldest)
         requests = requests[start : self._end]
         first = requests[0]
+
+        # Start only the requests before the first one that is not authorized. The next call deals with that one.
         if owner.access is not None:
             requests = requests[: owner.count_admitted(requests)]
             if not requests:
                 self._refuse(first)
                 return
-            self._is_current = False
+            self._has_current_acls = False
+
+        # Each of these ways ends with a call of `take`, at once or later.
         if type(first.command) in SLOW_WRITES:
             owner.start_slow(requests, self.take)
         elif self._kind == "write":
@@ -313,19 +317,21 @@ class _Progress:
         all acknowledged ACLs, and check the request again."""
         refusal = self.owner.admit(request)
         assert refusal is not None
-        if self._is_current or not request.origin.principal or request.options.read == "local":
-            self._is_current = False
+
+        # The refusal is final on the second look, for an anonymous client, and if the client asked for a local read.
+        if self._has_current_acls or not request.origin.principal or request.options.read == "local":
+            self._has_current_acls = False
             self.take([refusal])
             return
 
-        def look_again(results: Sequence[Result]) -> None:
-            if results:
+        def look_again(errors: Sequence[Result]) -> None:
+            if errors:
                 self.take([refusal])  # there is no leader to ask
                 return
-            self._is_current = self._can_start = True
+            self._has_current_acls = self._can_start = True
             self.go_on()
 
-        group = ReadGroup(
-            (request,), self.owner.deadline_of(request.options), lambda group: group.finish(()), look_again
-        )
+        # A read that returns nothing: once it is confirmed, this node has applied all that was acknowledged before.
+        deadline = self.owner.deadline_of(request.options)
+        group = ReadGroup((request,), deadline, serve=lambda group: group.finish(()), deliver=look_again)
         self.owner.view.submit_reads(group, Options())

@@ -32,6 +32,9 @@ def request_of(group: WriteGroup, leader: NodeId, now: Instant) -> ForwardReques
     """The frame for a group. Raises CannotForwardError if one frame cannot carry all of it."""
     origin = group.requests[0].origin
     lines: list[bytes] = []
+
+    # If some commands fit, the error says how many, and the caller sends those first. Otherwise it has the refusal for
+    # the first command.
     try:
         size = len(f"{origin.client}{origin.address}{origin.principal}".encode())
         for request in group.requests[:FORWARD_LINES_MAX]:
@@ -45,6 +48,7 @@ def request_of(group: WriteGroup, leader: NodeId, now: Instant) -> ForwardReques
         raise CannotForwardError(len(lines) or failed_to_answer(exc, group.requests[0].command)) from None
     if len(lines) < len(group.requests):
         raise CannotForwardError(len(lines) or _too_large(size, leader))
+
     return ForwardRequest(
         client=origin.client,
         address=origin.address,
@@ -74,18 +78,23 @@ def take_request(service: NodeService, request: ForwardRequest, reply: Callable[
         )
         for line in request.lines
     ]
-    requests = [one for one in parsed if isinstance(one, Request)]
+    requests = [line for line in parsed if isinstance(line, Request)]
 
     def respond(results: Sequence[Result], ends: Sequence[int] = (), epoch: Epoch | None = None) -> None:
         if requests and isinstance(requests[0].command, AddVoter):
             results = [invite(service.node, *answered) for answered in zip(requests, results, strict=True)]
+
+        # The response has an entry for each line, in order. A line that could not be parsed is its own refusal. An
+        # end of 0 says that no record was written.
         decided = zip(results, ends or [0] * len(results), strict=True)
-        reply(_response([next(decided) if isinstance(one, Request) else (one, 0) for one in parsed], epoch))
+        outcomes = [next(decided) if isinstance(line, Request) else (line, 0) for line in parsed]
+        reply(_response(outcomes, epoch))
+
+    def on_decided(group: WriteGroup) -> None:
+        respond(group.results, group.ends, group.epoch)
 
     if requests:
-        service.submissions.submit_forwarded(
-            requests, request.timeout_ms, lambda group: respond(group.results, group.ends, group.epoch), respond
-        )
+        service.submissions.submit_forwarded(requests, request.timeout_ms, on_decided, respond)
     else:
         respond(())
 

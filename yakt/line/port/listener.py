@@ -152,15 +152,19 @@ class _Listener:
     # --- from the client ----------------------------------------------------------------------------------------------
 
     def _take_turn(self, connection: LineConnection, reason: int) -> None:
+        """Serve one client. `reason` has the events of its socket, or is AGAIN or DUE (see `Poller`)."""
         try:
+            # Send first: the client's next requests wait until its replies are out.
             if reason & WRITE and connection.outbox:
                 if connection.flush():
+                    # The client is reading, so it has not stalled.
                     connection.deadline = self._poller.now + self._limits.stall
                 if not connection.outbox:
                     self._send_reply(connection)
             elif reason & WRITE and connection.phase is ENDING:
-                self._shut(connection)
+                self._shut(connection)  # There is room for TLS's close_notify now.
                 return
+
             if reason & READ:
                 self._read(connection)
             elif reason == AGAIN:
@@ -172,6 +176,7 @@ class _Listener:
                 self._expire(connection)
             elif reason != WRITE:
                 self._drop(connection)  # its socket has failed
+
             if connection.phase is OPEN:
                 self._go_on(connection)
         except Exception as exc:
@@ -182,20 +187,25 @@ class _Listener:
         data = connection.receive(is_crowded)
         if data is None:
             return
+
+        # Closing a socket with unread input would reset it, and the client could lose its last replies.
         if connection.phase is DRAINING:
             connection.discarded += len(data)
             if not data or connection.discarded > self._limits.linger_size:
                 self._drop(connection)
             return
+
         reader = connection.reader
         if not data:
             reader.end()
             return
+
+        # Each line must be completed in time. More bytes of the same line do not extend its deadline.
         reader.is_crowded = is_crowded
-        if reader.feed(data):
+        ends_with_whole_line = reader.feed(data)
+        if ends_with_whole_line:
             connection.line_deadline = NEVER
-            return
-        if connection.line_deadline == NEVER or b"\n" in data:
+        elif connection.line_deadline == NEVER or b"\n" in data:
             connection.line_deadline = self._poller.now + self._limits.line_time
             self._watch_deadline(connection)
 
@@ -204,38 +214,58 @@ class _Listener:
         clients.
         """
         reader = connection.reader
+
+        # Parse lines that had to wait for room. This is not in the loop, so that one client's turn stays short.
         if not reader.lines and not connection.is_busy:
             reader.go_on()
+
+        # A client has one submission at a time, which keeps its replies in order. So the loop only repeats while
+        # submissions are answered at once.
         while reader.lines and connection.phase is OPEN and not connection.is_busy:
             submission = LineSubmission(connection, self._done)
-            command, size = take_requests(submission, reader.lines)
-            reader.take(len(submission.tags), size)
-            self._statistics.received += len(submission.tags)
-            if command is not None:
-                self._commands.start(submission, command)
+            connection_command, size = take_requests(submission, reader.lines)
+            line_count = len(submission.tags)
+            reader.take(line_count, size)
+            self._statistics.received += line_count
+
+            if connection_command is not None:
+                # A command such as AUTH or HELLO answers the submission itself, or adds requests for the service.
+                self._commands.start(submission, connection_command)
             if submission.requests:
                 self._submit(connection, submission)
-            elif command is None:
-                submission.answer(())
+            elif connection_command is None:
+                submission.answer(())  # Each line has its reply already, such as a syntax error.
+
+        # Most clients hold too little memory to be counted. One that was counted is counted again, to release it.
         if connection.held_size or connection.outbox or reader.held_size > UNCOUNTED_SIZE:
             self._count_memory(connection)
         if connection.phase is not OPEN:
-            return
-        if reader.wants_input:  # so nothing is left to parse
+            return  # A failed send or the memory limit has closed the connection.
+
+        # Arrange the client's next turn.
+        if reader.wants_input:
+            # Nothing is left to parse. Usually the poller waits for input already, and there is nothing to send.
             if connection.mask != READ or connection.outbox:
                 self._listen_to(connection)
-            return
-        if reader.is_over and not reader.lines and not connection.is_busy:
+        elif reader.is_over and not reader.lines and not connection.is_busy:
+            # No more requests will come, and all replies are sent.
             if reader.is_kafka:
-                now, address = Instant(self._poller.now), reader.origin.address
-                self._log_limiter.log(
-                    logger.warning, connection.host, now, KAFKA_CLIENT_AT_WRONG_PORT, client=address, port="line"
-                )
+                self._warn_of_kafka_client(connection)
             self._shut(connection)
-            return
-        self._listen_to(connection)
-        if reader.has_unparsed and not connection.is_busy:
-            self._poller.call_again(connection.fd)
+        else:
+            # Stop reading until the waiting requests are answered. A busy client gets its turn from its reply. Any
+            # other must ask for one, because the socket does not report lines that were read already.
+            self._listen_to(connection)
+            if reader.has_unparsed and not connection.is_busy:
+                self._poller.call_again(connection.fd)
+
+    def _warn_of_kafka_client(self, connection: LineConnection) -> None:
+        """A client of Kafka's protocol gets no reply, so only the log can say that it has the wrong port."""
+        now = Instant(self._poller.now)
+        address = connection.reader.origin.address
+        self._log_limiter.log(
+            logger.warning, connection.host, now, KAFKA_CLIENT_AT_WRONG_PORT, client=address, port="line"
+        )
 
     def _count_memory(self, connection: LineConnection) -> None:
         """Enforce the memory limit for all clients together, by disconnecting the clients that use the most."""
@@ -303,15 +333,21 @@ class _Listener:
     def _done(self, submission: LineSubmission[LineConnection], replies: Sequence[Reply]) -> None:
         """Send the replies to a submission. Called in a pass, or in the turn that brought the results."""
         connection = submission.owner
+
+        # Only a submission with requests for the service was stored in the connection, and has started its clock.
         if connection.submission is submission:
             connection.submission = None
             self._count_answers(submission, replies)
             if submission.rows:
                 self._give_rows_back(submission)
+
+        # Events of watches that are older than these replies go first.
         if connection.events:
             self._send(connection, connection.take_events())
         if connection.phase is CLOSED:
             return
+
+        # The answered requests make room for more input. HELLO and QUIT also change what follows them.
         reader = connection.reader
         size = reader.taken_size
         reader.take(0, 0)
@@ -320,6 +356,8 @@ class _Listener:
             connection.reply_format = submission.reply_format
         if submission.closes:
             reader.lines.clear()
+
+        # Short replies are sent in one piece. Long ones are formatted only as fast as the client reads them.
         text = format_few(submission.tags, replies, connection.reply_format)
         if text is None:
             connection.reply = format_pieces(submission.tags, replies, connection.reply_format)
@@ -332,6 +370,8 @@ class _Listener:
                 self._drop(connection)
         else:
             self._send(connection, text)
+
+        # The socket may have nothing new to report, so ask for a turn if there is work left or memory to count.
         if connection.phase is not CLOSED and (reader.needs_attention or connection.held_size or connection.outbox):
             self._poller.call_again(connection.fd)
 

@@ -63,32 +63,45 @@ class Deciding:
     def decide_queue(self, active: ActiveController, now: Instant, now_ms: int, has_time: HasTime) -> list[WriteGroup]:
         """Decide as much of the queue as fits into this turn, and return the groups that are fully decided. A large
         command takes several turns, and its group stays at the head of the queue meanwhile."""
-        queue, groups, epoch = self._queue, self._queue.groups, self._core.epoch
-        decided: list[WriteGroup] = []
-        was_deciding, began_at = active.is_deciding, active.end_offset
-        stop_at = START_NO_COMMAND if was_deciding else began_at + TURN_RECORDS
+        queue = self._queue
+        groups = queue.groups
+        epoch = self._core.epoch
+        start_offset = active.end_offset
+
+        # A turn that continues a large command starts no other, because own work has been waiting for it.
+        continues_large_command = active.is_deciding
+        stop_at = START_NO_COMMAND if continues_large_command else start_offset + TURN_RECORDS
         self._forgive_debt_if_idle(active, now)
         self.roll_calls.wait_until = Instant(0.0)  # `check` sets it again if a roll call is still open.
+
+        decided: list[WriteGroup] = []
         while groups:
             group = groups[0]
             if now - group.queued_at > GIVEN_UP_S and group.state is QUEUED:
                 _drop_if_given_up(group)
             if self.debt.pieces and self._must_wait(active, group):
                 break
+
             # A group that has timed out is skipped, unless its large command has started, which must be finished.
             if group.state is not ANSWERED or active.is_deciding:
                 group.epoch = epoch
                 if not self._decide_group(active, group, stop_at, now, now_ms, has_time):
                     break
                 decided.append(group)
+
             queue.pop()
             if groups and not has_time():
                 break
-        owed = pieces_owed_for(active.end_offset - began_at, was_blocked=was_deciding)
+
+        # After many records, the kind of command that wrote them waits until own work has caught up.
+        owed = pieces_owed_for(active.end_offset - start_offset, was_blocked=continues_large_command)
         if owed:
             touched = [*decided, *islice(groups, 1)]  # The head of the queue may have written a part of its records.
-            self.debt.incur(owed, kind_of(touched[0]) if was_deciding else _kind_with_most_records(touched, began_at))
+            debtor = kind_of(touched[0]) if continues_large_command else _kind_with_most_records(touched, start_offset)
+            self.debt.incur(owed, debtor)
             self._forgive_debt_if_idle(active, now)
+
+        # A group keeps its place at the head while its large command or its roll call is under way.
         if groups and not active.is_deciding and not self.roll_calls.wait_until:
             self._reorder_queue(active, decided)
         return decided
@@ -118,9 +131,12 @@ class Deciding:
     ) -> bool:
         """Decide the remaining commands of a group. Returns False if some are left for another turn. No command is
         started once the log has reached the offset `stop_at`."""
-        ends, results = group.ends, group.results
+        ends = group.ends
+        results = group.results
         end_offset: int = active.end_offset
+
         for request in group.requests[len(results) :]:
+            # A large command was authorized before its first piece, and cannot be refused halfway.
             refusal = group.check(request) if group.check is not None and not active.is_deciding else None
             if refusal is None and type(request.command) in VOTER_CHANGES:
                 refusal = self.roll_calls.check(request, now)
@@ -128,12 +144,17 @@ class Deciding:
                 results.append(refusal)
                 ends.append(0)
                 continue
+
+            # There is no decision yet if the turn is full, a roll call is open, or the command needs more pieces.
             may_submit = (end_offset < stop_at or active.is_deciding) and not self.roll_calls.wait_until
             decision = active.submit(request, now, now_ms) if may_submit else None
             if decision is None:
-                if group.state is not ANSWERED and (results or active.is_deciding or self.roll_calls.wait_until):
+                # Only a group that was not begun stays QUEUED, and so may still be dropped or sent to another leader.
+                has_begun = results or active.is_deciding or self.roll_calls.wait_until
+                if has_begun and group.state is not ANSWERED:
                     group.state = DECIDING
                 return False
+
             results.append(decision.result)
             if decision.wrote:
                 # Commands with a single record are too fast to read the clock after each one.
@@ -142,8 +163,10 @@ class Deciding:
                 end_offset = group.wait_end = decision.end_offset
                 ends.append(end_offset)
             else:
+                # The result may rest on records that are not committed yet, so the answer waits for those.
                 ends.append(0)
                 group.wait_end = max(group.wait_end, decision.end_offset)
+
         if group.state is not ANSWERED:
             # An end of 0 marks a command that wrote nothing, so no commit will prove that this node still leads.
             if 0 in ends or not ends:

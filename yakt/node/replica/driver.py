@@ -245,6 +245,8 @@ class Driver:
         now = self.environment.now()
         if now >= self.core.deadline:
             self.take(events.TimerFired())
+
+        # A large command continues here, and not in `end_turn`, so that other work runs between its pieces.
         active = self.loader.active
         if active is not None and self._flush is None and active.is_deciding:
             try:
@@ -252,6 +254,7 @@ class Driver:
             except BaseException as exc:
                 self.fail(exc)
                 raise
+
         if now >= self._next_timeout:
             self._time_out(now)
         self.end_turn()
@@ -261,32 +264,41 @@ class Driver:
         """When `on_time` must be called, unless something else happens first."""
         if self._has_more_to_apply:
             return Instant(0.0)
+
         active = self.loader.active
-        other = NEVER
         if active is None:
-            if self._queue.groups and self.forwarding.retry_at:
-                other = self.forwarding.retry_at
-        elif self._flush is None:
+            waits_to_forward = self._queue.groups and self.forwarding.retry_at
+            work_at = self.forwarding.retry_at if waits_to_forward else NEVER
+        elif self._flush is not None:
+            work_at = NEVER  # Nothing is decided during a flush, and its end brings a turn.
+        elif self._queue.groups:
             # Groups that the last turn has left in the queue are decided at once, unless they wait for a roll call.
-            other = (
-                min(self._deciding.roll_calls.wait_until, active.deadline) if self._queue.groups else active.deadline
-            )
-        return min(self.core.deadline, self._next_timeout, other)
+            work_at = min(self._deciding.roll_calls.wait_until, active.deadline)
+        else:
+            work_at = active.deadline
+        return min(self.core.deadline, self._next_timeout, work_at)
 
     def end_turn(self) -> None:
         """Process the input of this turn: decide, replicate, flush, replay and answer. Raises as `take` does."""
         if self.failure is not None:
             raise self.failure
+
+        # One round can make work for another: an answer may release a connection's next group, and a newly active
+        # controller appends records.
         try:
             while True:
                 self._propose()
                 if self._log_state is APPENDED:
                     self._start_flush()
                 if self._pending.has_new_ticket:
-                    self.take(events.ReadRequested(self._pending.ticket))
+                    self.take(events.ReadRequested(self._pending.ticket))  # One confirmation serves the whole round.
                 self._apply()
-                if (active := self.loader.active) is not None and (successor := active.take_successor()) is not None:
+
+                # A controller that no broker reaches asks another voter to take over.
+                active = self.loader.active
+                if active is not None and (successor := active.take_successor()) is not None:
                     self.take(events.TransferRequested(NodeId(successor)))
+
                 if not self._can_go_on():
                     break
         except BaseException as exc:
@@ -313,46 +325,57 @@ class Driver:
     # --- effects ------------------------------------------------------------------------------------------------
 
     def _carry_out(self, effects: Sequence[do.Effect]) -> None:
-        installed: OffsetAndEpoch | None = None
+        """Carry out the effects of one step in order, and then tell the core what came of them."""
         downloaded: OffsetAndEpoch | None = None
-        last: Message | None = None
-        filled: Message | None = None
-        synced_since: float | None = None
+        installed: OffsetAndEpoch | None = None
+        blocking_since: float | None = None  # when the first effect began that may wait for the disk
+        last_message: Message | None = None
+        with_bytes: Message | None = None
+
+        # Every commit has several of the first three effects. Comparing types is much faster than `match`.
         for effect in effects:
-            # Every commit has several of the first three effects. Comparing types is much faster than `match`.
             if type(effect) is do.Send:
-                if filled is None or effect.message is not last:  # followers often get the same response
-                    last = effect.message
-                    filled = self._with_bytes(last)
+                # Followers often get the same response, whose records are then read only once.
+                if with_bytes is None or effect.message is not last_message:
+                    last_message = effect.message
+                    with_bytes = self._with_bytes(last_message)
                 if isinstance(effect.to, int):
-                    self.environment.send(effect.to, filled, effect.correlation)
+                    self.environment.send(effect.to, with_bytes, effect.correlation)
                 else:
-                    self._for_observer = filled
+                    self._for_observer = with_bytes
+
             elif type(effect) is do.Append:
-                if synced_since is None and (len(effect.batches) > 1 or effect.batches[0].control):
-                    synced_since = self.environment.now()  # The first batch of an epoch needs several syncs.
+                may_begin_epoch = len(effect.batches) > 1 or effect.batches[0].control
+                if may_begin_epoch and blocking_since is None:
+                    blocking_since = self.environment.now()  # The first batch of an epoch needs several syncs.
                 self.disk.append(effect.batches)
                 self._log_state = APPENDED if self._flush is None else FLUSHING_OLDER
+
             elif type(effect) is do.Commit:
                 self.high_watermark = effect.high_watermark
                 self.disk.note_committed(effect.high_watermark)
                 self.proposals.committed(effect.high_watermark)
                 self.on_commit()
+
             elif type(effect) is do.CheckSnapshot:
                 downloaded = effect.snapshot_id
+
             else:
                 if type(effect) is do.InstallSnapshot:
                     installed = effect.snapshot_id
-                if synced_since is None and type(effect) is not do.ConfirmReads:
-                    synced_since = self.environment.now()
+                # Most rare effects sync a file. ConfirmReads does not, and is too frequent to read the clock for.
+                if blocking_since is None and type(effect) is not do.ConfirmReads:
+                    blocking_since = self.environment.now()
                 self._carry_out_rare(effect)
+
+        # The core takes its next step only now, when all effects of this one are done.
         if downloaded is not None:
             self.take(events.SnapshotChecked(self.disk.check_download(downloaded)))
             return
         if installed is not None and (control := self.disk.snapshot_control(installed)):
-            self.take(events.SnapshotLoaded(installed, control))
-        if synced_since is not None and (seconds := self.environment.now() - synced_since) >= SLOW_S:
-            self.take(events.Blocked(seconds))
+            self.take(events.SnapshotLoaded(installed, control))  # The snapshot names the voters.
+        if blocking_since is not None and (seconds := self.environment.now() - blocking_since) >= SLOW_S:
+            self.take(events.Blocked(seconds))  # The core must not take this time for the silence of other nodes.
 
     def _carry_out_rare(self, effect: do.RareEffect) -> None:
         """Carry out an effect that does not come with every commit."""
@@ -412,15 +435,21 @@ class Driver:
     def _change_leader(self, leader_id: NodeId | None, epoch: Epoch) -> None:
         if leader_id is not None and (leader_id, epoch) != (self._leader_id, self._leader_epoch):
             self.elections += 1
-        self._leader_id, self._leader_epoch = leader_id, epoch
+        self._leader_id = leader_id
+        self._leader_epoch = epoch
+
+        # Writes that have waited for a leader get their chance at once.
         self.forwarding.retry_at = Instant(0.0)
         self._queue.has_new = bool(self._queue.groups)
+
+        # If this node was the active controller, it is no longer, and its uncommitted decisions may be lost.
         active = self.loader.active
         if active is not None:
             half_decided = self._take_half_decided()
             self.loader.deactivate()
             self.proposals.forget()
             self._forget_unconfirmed(half_decided)
+
         if leader_id is not None:
             # Do not wait for an answer of the old leader: it may hang while its links stay open.
             self.forwarding.give_up(lambda to: to != leader_id)
@@ -470,13 +499,20 @@ class Driver:
             if self._queue.groups:
                 self.forwarding.send_queued(self.leader_id)
             return
+
+        # Commands that arrive during a flush form the next batch. A large command blocks all others, and `on_time`
+        # continues it.
         now = self.environment.now()
         if self._flush is not None or active.is_deciding:
             active.sessions.check(now)  # Heartbeats are counted as they arrive, so this time counts for the sessions.
             return
+
+        # Own work goes first, so that a steady stream of commands cannot delay the fencing of a broker.
         if now >= active.deadline and self.has_time_for_own_work():
             active.on_deadline(now, self.environment.wall_ms())
             self._deciding.debt.pay_one_piece()
+
+        # Even if the commands wait for more to join them (GATHER_S), the records of own work are appended now.
         groups = self._queue.groups
         is_gathering = groups and now - groups[0].queued_at < GATHER_S and self.are_clients_busy()
         if groups and not is_gathering and self.has_time_for_commands():
@@ -501,19 +537,28 @@ class Driver:
         Other heartbeats may have to wait for the disk or for earlier commands, or be refused as OVERLOADED. Their
         arrival is still noted here, because it shows that the broker is alive.
         """
-        beats = [(one, one.command) for one in group.requests if type(one.command) is HeartbeatBroker]
-        if not beats:
+        requests = group.requests
+        heartbeats = [(request, request.command) for request in requests if type(request.command) is HeartbeatBroker]
+        if not heartbeats:
             return False
-        now, check = self.environment.now(), group.check
-        admitted = [(one, beat) for one, beat in beats if check is None or check(one) is None]
-        if len(admitted) < len(group.requests) or not all(active.may_pass(one, now) for one in group.requests):
-            for one, beat in admitted:
-                if not one.options.check:
-                    active.note_arrival(beat, now)
+
+        # Neither an unauthorized heartbeat nor a dry run may keep a broker's session alive.
+        now = self.environment.now()
+        check = group.check
+        authorized = [(request, command) for request, command in heartbeats if check is None or check(request) is None]
+        are_routine = len(authorized) == len(requests) and all(active.may_pass(request, now) for request in requests)
+        if not are_routine:
+            for request, command in authorized:
+                if not request.options.check:
+                    active.note_arrival(command, now)
             return False
-        group.results += [active.let_pass(one, now) for one in group.requests]
-        group.ends += [0] * len(group.requests)
-        group.epoch, group.state, group.ticket = self.core.epoch, UNCONFIRMED, self._pending.next_ticket()
+
+        # These heartbeats write nothing, so their answers wait until a majority confirms that this node still leads.
+        group.results += [active.let_pass(request, now) for request in requests]
+        group.ends += [0] * len(requests)
+        group.epoch = self.core.epoch
+        group.state = UNCONFIRMED
+        group.ticket = self._pending.next_ticket()
         self._watch_deadline(group)
         self._await_commit(group)
         return True
@@ -524,6 +569,7 @@ class Driver:
         if state is ANSWERED:
             return
         if state is DECIDED and group.on_decided is not None:
+            # The group was forwarded. Its node sees the commit in its own log, and only needs the offsets.
             group.state = ANSWERED
             group.on_decided(group)
         elif group.wait_end > self.loader.image.end_offset:
@@ -549,17 +595,21 @@ class Driver:
         loader = self.loader
         if loader.end_offset < self.high_watermark:
             self._has_more_to_apply = loader.advance(self.high_watermark)
+
+        # A new leader decides nothing until its image has every record of the earlier leaders.
         if loader.active is None and self.core.can_activate and loader.end_offset == self.core.log_end_offset:
             now_ms = self.environment.wall_ms()
             active = loader.activate(self.core.epoch, self.core.log_end_offset, self.environment.now(), now_ms)
             active.on_fault, active.on_refused_broker = self.faults.note, self.refused_brokers.note
             active.register_controllers(self._controllers.values(), self.environment.now(), now_ms)
             self.proposals.append_turn(active, now_ms)
+
         if loader.epoch != self._applied_epoch:
             self._applied_epoch = loader.epoch
             # What an earlier epoch wrote past this offset can never be committed any more.
             for group in self._pending.take_lost(loader.end_offset, loader.epoch):
                 self._answer_writes(group)
+
         for ready in self._pending.ready(loader.end_offset):
             if isinstance(ready, ReadGroup):
                 ready.serve(ready)
@@ -575,6 +625,9 @@ class Driver:
             # The applied log is still in the group's epoch, so no later leader has replaced the group's records.
             group.finish(group.results)
             return
+
+        # The leader has changed. An offset and an epoch identify a record, so look at the last record of each command.
+        # If that is not applied yet, it can only be of the applied epoch or a later one.
         applied = self.loader.end_offset
         for i, end in enumerate(group.ends):
             if not end:

@@ -53,7 +53,8 @@ class Forwarding:
             return
         self.retry_at = Instant(0.0)
         if leader == self._me:
-            return
+            return  # This node is elected, and will decide the groups itself once it is the active controller.
+
         queue, unsent = self._queue, list[WriteGroup]()
         while queue.groups:
             group = queue.pop()
@@ -77,6 +78,7 @@ class Forwarding:
             group.on_decided(group)
 
     def _send(self, leader: NodeId, group: WriteGroup) -> bool:
+        """Forward a group, or as much of it as one frame holds. Returns False if the group must stay queued."""
         correlation = self.next_correlation()
         try:
             if not self._environment.forward(leader, correlation, group):
@@ -85,9 +87,12 @@ class Forwarding:
             if isinstance(exc.outcome, int):
                 self._split(group, exc.outcome)
                 return self._send(leader, group)
+            # The first command cannot be forwarded at all. Only that one is refused.
             self._split(group, 1)
             group.finish([exc.outcome])
             return True
+
+        # Remember if an earlier leader may have applied the group: `take_answer` must then doubt some refusals.
         was_lost = group.state is RequestGroupState.QUEUED_AGAIN
         group.state = RequestGroupState.FORWARDED_AGAIN if was_lost else RequestGroupState.FORWARDED
         self._sent[correlation] = (leader, group)
@@ -118,11 +123,14 @@ class Forwarding:
         if group is None or group.state is RequestGroupState.ANSWERED:
             return None
         was_lost = group.state is RequestGroupState.FORWARDED_AGAIN
+
+        # The node does not lead and wrote nothing, so the group can safely be sent again, even without request ids.
         if any(isinstance(result, NotLeaderError) for result in results) and not any(ends):
             self.retry_at = Instant(self._environment.now() + RETRY_S)
             group.state = RequestGroupState.QUEUED_AGAIN if was_lost else RequestGroupState.QUEUED
             self._queue.append(group)
             return None
+
         if was_lost:
             # This leader did not apply the commands that it refused with a retriable error, but the previous leader may
             # have.
@@ -130,6 +138,7 @@ class Forwarding:
                 _unknown_outcome(result) if not end and isinstance(result, RefusedError) and result.retry else result
                 for result, end in zip(results, ends, strict=True)
             ]
+
         group.results, group.ends, group.epoch = list(results), list(ends), epoch
         group.wait_end = max(ends, default=0)
         group.state = RequestGroupState.DECIDED

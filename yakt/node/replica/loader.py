@@ -127,27 +127,36 @@ class Loader:
         Raises ReplayError for a committed batch that cannot be applied, and StorageError for a feature level that this
         release does not support: the node must stop.
         """
+        # Continue what an earlier call has begun: a snapshot, or a large batch.
         if self._loading is not None:
             if self._loading.load_piece():
                 return True
-            image, self._loading = self._loading.image, None
-            self._replace_image(image)
+            loaded = self._loading.image
+            self._loading = None
+            self._replace_image(loaded)
         if self._replaying is not None:
             if not next(self._replaying, False):
                 self._replaying = None
             return self.image.end_offset < end_offset
-        budget, image, unapplied = PIECE_RECORDS, self.image, self._unapplied
-        while image.end_offset < end_offset and budget > 0:
+
+        image = self.image
+        unapplied = self._unapplied
+        records_left = PIECE_RECORDS
+        while image.end_offset < end_offset and records_left > 0:
             if not unapplied:
                 unapplied += self._log.read(self.end_offset, end_offset, READ_BYTES)
             batch = unapplied.popleft()
-            budget -= batch.count
-            if self.active is not None and not batch.control:
+            records_left -= batch.count
+
+            if batch.control:
+                self._replay(batch)
+            elif self.active is not None:
+                # This node has decided the batch, so its delta has the changes, and nothing needs to be decoded.
                 changes = self.active.commit(batch.end_offset, batch.leader_epoch, timestamp_ms(batch.body))
-                budget -= max(len(changes) - batch.count, 0)  # One record can delete thousands of partitions.
+                records_left -= max(len(changes) - batch.count, 0)  # One record can delete thousands of partitions.
                 self.on_applied()
-            elif not batch.control and batch.base_offset == image.end_offset and _is_large(image, batch):
-                self._replaying = self._replay_in_pieces(batch)
+            elif batch.base_offset == image.end_offset and _is_large(image, batch):
+                self._replaying = self._replay_in_pieces(batch)  # Each of the next calls replays one piece.
                 break
             else:
                 self._replay(batch)
@@ -197,8 +206,12 @@ class Loader:
 
 
 def _is_large(image: MetadataImage, batch: RecordBatch) -> bool:
+    """Whether a batch has too many records to replay at once. Each partition of a deleted topic counts as one."""
     room = WHOLE_RECORDS_MAX - batch.count
-    return room < 0 or (len(image.partitions) > room and count_deleted(image, deletions_in(batch.body)) > room)
+    if room < 0:
+        return True
+    may_delete_too_many = len(image.partitions) > room  # Otherwise the batch need not be searched.
+    return may_delete_too_many and count_deleted(image, deletions_in(batch.body)) > room
 
 
 def _levels_set_by(batch: RecordBatch) -> dict[str, int]:
