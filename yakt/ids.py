@@ -21,6 +21,8 @@ NEVER = Instant(float("inf"))
 """The deadline of something that is not due."""
 ZERO_UUID = Uuid(bytes(16))
 METADATA_TOPIC_ID = Uuid(bytes(15) + b"\x01")
+FOUNDED = b"new-"
+"""The prefix of a lineage id that a first leader gives when it bootstraps a cluster."""
 
 
 def format_uuid(uuid: Uuid) -> str:

@@ -140,6 +140,9 @@ class FakeFiles:
         self._locked = True
         return None
 
+    def on_log_started(self) -> None:
+        pass
+
     def unlock(self) -> None:
         self._locked = False
 

@@ -46,7 +46,13 @@ class FileSystem(Protocol):
         """The full path, for messages."""
 
     def lock(self, name: str) -> str | None:
-        """Lock the directory for this process until `unlock`. Returns None, or who holds the lock."""
+        """Lock the directory for this process until `unlock`. Returns None, or who holds the lock.
+
+        Raises DirectoryInUseError if Kafka holds its own lock on the directory.
+        """
+
+    def on_log_started(self) -> None:
+        """An empty log has got its first records or snapshot, which show whether Kafka must be kept out."""
 
     def unlock(self) -> None: ...
 
@@ -237,6 +243,13 @@ class FailStopDisk:
     def unlock(self) -> None:
         """Release the lock."""
         self.files.unlock()
+
+    def on_log_started(self) -> None:
+        """See `FileSystem.on_log_started`."""
+        try:
+            self.files.on_log_started()
+        except OSError as exc:
+            raise self.failed("lock", fmt.KAFKA_LOCK, exc) from exc
 
     def list(self, directory: str) -> Sequence[str]:
         """The names in `directory` ("" for the data directory itself), sorted; none if it does not exist."""

@@ -13,6 +13,8 @@ import attrs
 
 from yakt.storage.disk import FileStatus, Space
 from yakt.storage.files import OsFiles
+from yakt.storage.format import KAFKA_LOCK
+from yakt.storage.kafka_lock import unusable_lock
 
 
 @attrs.define(eq=False)
@@ -49,8 +51,14 @@ class DryRunFiles:
         return self._real.path(name)
 
     def lock(self, name: str) -> str | None:
+        kafka_lock = self.path(KAFKA_LOCK)
+        if os.path.lexists(kafka_lock) and not os.access(kafka_lock, os.R_OK):
+            raise unusable_lock(self._real.root, _error(errno.EACCES))
         self._require_writable(name)
         return None
+
+    def on_log_started(self) -> None:
+        """Do nothing, because a dry run takes no lock."""
 
     def unlock(self) -> None:
         """Do nothing, because a dry run takes no lock."""

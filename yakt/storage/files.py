@@ -12,10 +12,14 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from yakt.storage.disk import FileStatus, Space
-from yakt.storage.lock import DirectoryLock
+from yakt.storage.format import KAFKA_LOCK
+from yakt.storage.kafka_lock import KafkaLock, unusable_lock
+from yakt.storage.lock import DirectoryInUseError, DirectoryLock
+from yakt.storage.provenance import Provenance, find_provenance, remember_bootstrap
 
 _NOT_CHANGEABLE = (errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS)
 """The errors of a chmod on a file that belongs to another user, or on a file system without permissions."""
+_TAKEN_BY_KAFKA = "Kafka has locked the data directory: stop Kafka, and disable its service"
 _PIECES_MAX = 1024
 """The number of pieces that one pwritev accepts on Linux (IOV_MAX)."""
 _DIRECT_ALIGNMENT = 64 << 10
@@ -28,24 +32,67 @@ class OsFiles:
     def __init__(self, root: Path) -> None:
         self.root = root
         self._lock: DirectoryLock | None = None
+        self._kafka_lock = KafkaLock(root)
+        self._was_taken_by_kafka = False
 
     def path(self, name: str) -> str:
         return str(self.root / name)
 
     def lock(self, name: str) -> str | None:
+        # Kafka's lock comes first, so that not even YAKt's lock file appears in the directory of a running server.
+        provenance = find_provenance(self.root)
+        kafka_lock = KafkaLock(self.root)
+        try:
+            kafka_lock.hold(create=provenance is Provenance.KAFKA_OR_UNKNOWN)
+        except OSError as exc:
+            if os.path.lexists(self.root / KAFKA_LOCK):
+                raise unusable_lock(self.root, exc) from None
+            raise
+
         lock = DirectoryLock(self.root / name)
-        holder = lock.acquire()
-        if holder is None:
-            self._lock = lock
-        return holder
+        with contextlib.ExitStack() as on_failure:
+            on_failure.callback(kafka_lock.close)
+            if (holder := lock.acquire()) is not None:
+                return holder
+            on_failure.pop_all()
+        self._lock = lock
+        self._kafka_lock = kafka_lock
+
+        if provenance is Provenance.YAKT_BY_FIRST_RECORD:
+            remember_bootstrap(self.root)
+        return None
+
+    def on_log_started(self) -> None:
+        provenance = find_provenance(self.root)
+        if provenance is Provenance.KAFKA_OR_UNKNOWN:
+            self._kafka_lock.hold(create=True)
+            return
+        # An earlier start may have left the file, if the node was killed while its log was empty.
+        self._kafka_lock.close(delete=True)
+        if provenance is Provenance.YAKT_BY_FIRST_RECORD:
+            remember_bootstrap(self.root)
 
     def unlock(self) -> None:
+        self._kafka_lock.close()
         if self._lock is not None:
             self._lock.release()
 
     def keep_lock(self) -> str | None:
         assert self._lock is not None, "the directory was never locked"
-        return self._lock.keep()
+        if (displacement := self._lock.keep()) is not None:
+            return displacement
+        try:
+            self._kafka_lock.hold(create=False)
+        except DirectoryInUseError:
+            self._was_taken_by_kafka = True
+        except OSError as exc:
+            return f"{KAFKA_LOCK} cannot be locked ({exc.strerror}): check its permissions and those of the directory"
+        return _TAKEN_BY_KAFKA if self._was_taken_by_kafka else None
+
+    def _check_not_taken(self) -> None:
+        """Fail every change once Kafka has had the log. That ends the node, whose next start checks the files."""
+        if self._was_taken_by_kafka:
+            raise OSError(errno.EBUSY, _TAKEN_BY_KAFKA)
 
     def status(self, name: str) -> FileStatus:
         status = os.stat(f"{self.root}/{name}")  # The scrubber calls this often, and joining Paths is slow.
@@ -97,6 +144,8 @@ class OsFiles:
         sync_path(self.root / name)
 
     def open(self, name: str, create: bool) -> int:
+        if create:
+            self._check_not_taken()
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT | os.O_TRUNC if create else 0)
         try:
             return os.open(self.root / name, flags, 0o600)
@@ -123,19 +172,24 @@ class OsFiles:
         return b"".join(pieces)
 
     def write(self, handle: int, position: int, pieces: Sequence[bytes]) -> int:
+        self._check_not_taken()
         return os.pwritev(handle, pieces[:_PIECES_MAX], position)
 
     def sync(self, handle: int) -> None:
+        self._check_not_taken()
         sync_file(handle, data_only=True)
 
     def truncate(self, handle: int, size: int) -> None:
+        self._check_not_taken()
         os.ftruncate(handle, size)
         sync_file(handle)  # Not every file system makes the new size durable with fdatasync.
 
     def rename(self, old: str, new: str) -> None:
+        self._check_not_taken()
         os.rename(self.root / old, self.root / new)
 
     def unlink(self, name: str) -> None:
+        self._check_not_taken()
         os.unlink(self.root / name)
 
     def restrict(self, name: str, mode: int) -> str | None:

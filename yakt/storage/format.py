@@ -18,14 +18,16 @@ from yakt.ids import METADATA_TOPIC_ID, ZERO_UUID, Epoch, NodeId, Offset, Offset
 LOG_DIRECTORY = "__cluster_metadata-0"
 META_PROPERTIES = "meta.properties"
 LOCK = "yakt.lock"
-"""The lock file. Kafka's metadata shell locks `.lock`; a different name lets it read the directory of a running
-node."""
-NO_DATA = frozenset({LOCK, "lost+found"})
+"""The file by which YAKt's processes exclude one another."""
+KAFKA_LOCK = ".lock"
+"""The file that Kafka's servers lock; see `yakt.storage.kafka_lock`."""
+NO_DATA = frozenset({LOCK, KAFKA_LOCK, "lost+found"})
 """The entries that a data directory may contain and still count as empty."""
 RECOVERY_POINT = "yakt.recovery-point"
 VOTER_DIRECTORIES = "yakt.voter-directories"
 VOTERS = "yakt.voters"
 LINEAGE = "yakt.history"
+BOOTSTRAPPED = "yakt.bootstrapped"
 GIVEN_WAY = "yakt.given-way"
 HIGH_WATERMARK = "yakt.high-watermark"
 INDEX = "yakt.index"
@@ -40,6 +42,7 @@ TOP_LEVEL_FILES = (
     VOTER_DIRECTORIES,
     VOTERS,
     LINEAGE,
+    BOOTSTRAPPED,
     GIVEN_WAY,
     HIGH_WATERMARK,
     INDEX,

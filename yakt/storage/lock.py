@@ -12,7 +12,13 @@ import threading
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+from yakt.errors import StorageError
+
 MOVED = "the data directory was moved, deleted or unmounted: put it back"
+
+
+class DirectoryInUseError(StorageError):
+    """Another process has locked the directory, so not even a clean-up may change it."""
 
 
 class DirectoryLock:
@@ -47,12 +53,12 @@ class DirectoryLock:
 
     def keep(self) -> str | None:
         """Take the lock again if its file is gone. Returns None, or why the directory must not be changed."""
-        if _is_at(self._file, self._path):
+        if is_at(self._file, self._path):
             return None
         with self._mutex:
-            if _is_at(self._file, self._path):  # Another thread has just taken the lock again.
+            if is_at(self._file, self._path):  # Another thread has just taken the lock again.
                 return None
-            if not _is_at(self._directory, self._path.parent):
+            if not is_at(self._directory, self._path.parent):
                 return MOVED
             try:
                 return self._acquire_again()
@@ -80,7 +86,7 @@ class DirectoryLock:
         return os.open(self._path.name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600, dir_fd=self._directory)
 
 
-def _is_at(handle: int | None, path: Path) -> bool:
+def is_at(handle: int | None, path: Path) -> bool:
     """Whether `path` leads to this open file. An error such as EIO is no sign that the file was moved."""
     try:
         return handle is not None and os.path.samestat(os.stat(path), os.fstat(handle))

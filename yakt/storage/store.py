@@ -288,7 +288,10 @@ class Store:
     def append(self, batches: Sequence[RecordBatch]) -> None:
         """Write consecutive batches at the end of the log. `begin_flush` makes them durable."""
         self._note_kraft_version(batches)
+        was_empty = self._log.end_offset == 0
         self._log.append(batches)
+        if was_empty:
+            self._disk.on_log_started()
 
     def _note_kraft_version(self, batches: Sequence[RecordBatch]) -> None:
         for batch in batches:
@@ -468,9 +471,12 @@ class Store:
         covered = max(self.start_offset, Offset(0) if self._newest is None else self._newest.id.offset)
         if covered < self.end_offset:
             logger.info("a snapshot replaces this node's log", **self._keep_aside(covered))
+        was_empty = self.end_offset == 0
         self._snapshots.install(snapshot_id)
         self._log.restart(snapshot_id)
         self._mark_snapshot()
+        if was_empty:
+            self._disk.on_log_started()
 
     def clean(self, now_ms: int) -> OffsetAndEpoch | None:
         """Delete old snapshots, and the log before the oldest one that is left. To be called about once a minute.

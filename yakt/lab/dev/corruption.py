@@ -5,6 +5,8 @@ from pathlib import Path
 
 from yakt.lab.dev.processes import ProcessError
 from yakt.storage.format import LOG_DIRECTORY
+from yakt.storage.kafka_lock import refuse_if_kafka_runs
+from yakt.storage.lock import DirectoryInUseError
 
 _WARNING = re.compile(r"\S+ \[warning *\] ([^=]*\b(?:damaged?|repair(?:ed|ing)?)\b.*)")
 
@@ -16,6 +18,7 @@ def corrupt_log(data: Path) -> str:
     """
     directory = data / LOG_DIRECTORY
     try:
+        refuse_if_kafka_runs(data)
         for path in reversed([*sorted(directory.glob("*.checkpoint")), *sorted(directory.glob("*.log"))]):
             if position := path.stat().st_size // 2:
                 path.chmod(0o600)
@@ -26,6 +29,8 @@ def corrupt_log(data: Path) -> str:
                     file.seek(position)
                     file.write(changed)
                 return f"byte {position} of {path.name}"
+    except DirectoryInUseError as exc:
+        raise ProcessError(str(exc)) from None
     except OSError as exc:
         raise ProcessError(f"the log in {data} cannot be changed: {exc.strerror}; try again") from None
     raise ProcessError(f"the log in {data} has no records yet; try again when there is a leader")

@@ -3,6 +3,7 @@
 import argparse
 import shutil
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 from yakt.batch import KRaftVersion
@@ -23,6 +24,7 @@ from yakt.ops.backup.restored_state import RestoredState
 from yakt.storage import format as fmt
 from yakt.storage.files import sync_file, sync_path
 from yakt.storage.format import MetaProperties, QuorumState
+from yakt.storage.kafka_lock import KafkaLock
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -131,6 +133,15 @@ def _refusal(why: str) -> RefusedError:
 
 def restore_for_kafka(image: MetadataImage, state: RestoredState, directory: Path) -> None:
     """Create the directory's metadata log, which appears only when it is complete and durable. Raises StorageError."""
+    with closing(KafkaLock(directory)) as lock:
+        try:
+            lock.hold(create=True)
+        except OSError as exc:
+            raise StorageError(f"{directory / fmt.KAFKA_LOCK} cannot be written or locked: {exc.strerror}") from exc
+        _write_log(image, state, directory)
+
+
+def _write_log(image: MetadataImage, state: RestoredState, directory: Path) -> None:
     log, unfinished = directory / fmt.LOG_DIRECTORY, directory / f"{fmt.LOG_DIRECTORY}{fmt.TEMPORARY}"
     quorum = () if image.voters is None else (KRaftVersion(image.kraft_version), image.voters)
     election = QuorumState(state.epoch, None, None, None, data_version=min(image.kraft_version, 1))

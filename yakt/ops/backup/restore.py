@@ -20,6 +20,8 @@ from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk, FileSystem
 from yakt.storage.files import OsFiles
 from yakt.storage.format import MetaProperties, QuorumState
+from yakt.storage.kafka_lock import refuse_if_kafka_runs
+from yakt.storage.lock import DirectoryInUseError
 from yakt.storage.snapshots import SnapshotFiles
 from yakt.storage.store import open_store
 from yakt.wire.snapshot import SnapshotEncoder
@@ -27,6 +29,7 @@ from yakt.wire.snapshot import SnapshotEncoder
 
 def check_empty(directory: Path) -> None:
     """Raise RefusedError if there is anything in the directory. It need not exist."""
+    refuse_if_kafka_runs(directory)  # The advice to move the directory away would be wrong then.
     try:
         found = sorted({path.name for path in directory.iterdir()} - fmt.NO_DATA)
     except FileNotFoundError:
@@ -58,6 +61,8 @@ def restore(
     voters = {voter.id: str(voter.address) for voter in config.cluster.voters}
     try:
         write_directory(OsFiles(directory), image, state, config.cluster.id, config.node.id, tuple(voters), only_voter)
+    except DirectoryInUseError:
+        raise
     except BaseException:
         for name in (fmt.META_PROPERTIES, fmt.LINEAGE):
             with contextlib.suppress(OSError):
@@ -83,7 +88,7 @@ def write_directory(
     disk.make_directory("")
     holder = disk.lock(fmt.LOCK)
     if holder is not None:
-        raise StorageError(f"{disk.path(fmt.LOCK)}: {holder} is using this data directory: stop it")
+        raise DirectoryInUseError(f"{disk.path(fmt.LOCK)}: {holder} is using this data directory: stop it")
     try:
         disk.make_directory(fmt.LOG_DIRECTORY)
         election = QuorumState(state.epoch, None, None, None, data_version=0, voters=voters)

@@ -30,11 +30,9 @@ the votes of all others, until the voter has a log or this node leads.
 from collections.abc import Collection
 from enum import Enum, Flag, auto
 
-from yakt.ids import ZERO_UUID, NodeId, ReplicaKey, Uuid
+from yakt.ids import FOUNDED, ZERO_UUID, NodeId, ReplicaKey, Uuid
 from yakt.raft.messages import PeerState
 
-FOUNDED = b"new-"
-"""The prefix of a lineage id that a first leader gives when it bootstraps a cluster."""
 RESTORED = b"from"
 """The prefix of the id of a lineage that was restored with the voters of its configuration."""
 RESTORED_ALONE = b"only"

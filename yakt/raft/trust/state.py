@@ -95,12 +95,12 @@ import attrs
 import msgspec
 
 from yakt.batch import LeaderChange
-from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
+from yakt.ids import FOUNDED, ZERO_UUID, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft.effects import Disconnect, Effects, RememberVoter, SaveGivenWay, SaveLineage, SaveVoters
 from yakt.raft.log import RaftLog
 from yakt.raft.messages import Message, PeerState, VoteRequest
 from yakt.raft.trust import rules
-from yakt.raft.trust.rules import DROPPED, FOUNDED, DiskStatus, Finding, OwnLog, Says, Sender, are_strangers
+from yakt.raft.trust.rules import DROPPED, DiskStatus, Finding, OwnLog, Says, Sender, are_strangers
 from yakt.raft.voters import BOOTSTRAP_OFFSET, VoterSet
 
 STRANGERS_MAX = 20
