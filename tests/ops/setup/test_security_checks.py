@@ -5,7 +5,9 @@ visible in the log.
 import hashlib
 import re
 import shlex
+import ssl
 import subprocess
+import urllib.request
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -13,6 +15,7 @@ import pytest
 
 from tests.support.kafka_directories import UUID, with_log
 from tests.support.polling import eventually
+from yakt.config.file import load_config
 from yakt.lab.dev.own_command import yakt_command
 from yakt.metadata import records as r
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS
@@ -243,13 +246,16 @@ def test_a_platform_that_cannot_migrate_is_named_even_if_its_file_is_a_template(
 
 
 @contextmanager
-def migrated(machine, properties, *records):
+def migrated(machine, properties, *records, has_metrics=False):
     """Run the node that replaces a single dedicated controller. Yields the printed instructions."""
     with_log(Path("data"), 1, *records)
     write_quorum_state()
     address = f"localhost:{kafka_properties.PEER_PORT + 300}"
     own = f"process.roles=controller\nlisteners=CTRL://{address}\ncontroller.quorum.voters=1@{address}\n"
     told = machine.translate(own + properties)
+    if has_metrics:
+        above, table = Path("node1.toml").read_text().split("# [http]")
+        Path("node1.toml").write_text(above + "[http]" + table.replace("# ", ""))
     with open("log", "w") as log, subprocess.Popen(yakt_command("serve", "node1.toml"), stderr=log) as node:
         try:
             eventually(Path("log").read_text, lambda text: " serving: " in text or node.poll() is not None)
@@ -275,3 +281,17 @@ def test_the_printed_variables_reach_a_node_whose_certificate_names_only_its_hos
 def test_a_node_warns_of_acls_that_it_does_not_enforce(machine):
     with migrated(machine, "", acl()):
         eventually(Path("log").read_text, lambda text: "has ACLs, but this node enforces none" in text)
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.parametrize("listener", [SSL, MTLS], ids=["TLS", "mTLS"])
+def test_the_uncommented_table_serves_metrics(machine, stores, listener):
+    with migrated(machine, stores + listener + AUTHORIZER + SUPER, acl(), has_metrics=True):
+        config = load_config(Path("node1.toml"))
+        url, context = f"http://{config.http.advertised}/metrics", None
+        if listener == MTLS:
+            url, context = url.replace("http", "https"), ssl.create_default_context(cafile=config.tls.authorities)
+            context.load_cert_chain(config.tls.certificate, config.tls.key)
+        with urllib.request.urlopen(url, context=context, timeout=60) as response:
+            assert b"# HELP yakt_" in response.read()

@@ -16,6 +16,10 @@ from yakt.ops.setup import combined, growing, migration_steps
 from yakt.ops.setup.kafka_properties import Setting
 from yakt.ops.setup.kafka_server import KafkaServer, read_server
 from yakt.ops.setup.migration_checks import check_migration
+from yakt.ops.setup.node_service import service_for
+
+_HTTP_ABOVE_LINE_PORT = 100
+"""The distance of the default ports, 7301 and 7201. Nodes that share a host have different line ports."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -69,9 +73,11 @@ def _convert(server: KafkaServer, directory: Path) -> None:
     if not translation.is_controller:
         lines += migration_steps.for_broker(server, broker_file)
     elif translation.has_combined_voters:
-        lines += [*_report(server, node_file), *migration_steps.for_combined_quorum(server, node_file, broker_file)]
+        lines += _report(server, node_file)
+        lines += migration_steps.for_combined_quorum(server, service_for(server), node_file, broker_file)
     else:
-        lines += [*_report(server, node_file), *migration_steps.for_controller(server, node_file)]
+        lines += _report(server, node_file)
+        lines += migration_steps.for_controller(server, service_for(server), node_file)
     advise("\n".join(map(printable, lines)))
 
 
@@ -82,7 +88,7 @@ def _write_files(server: KafkaServer, node_file: Path, broker_file: Path) -> Non
         if translation.is_controller:
             heading = "# A node that replaces a Kafka controller. docs/configuration.md has all settings.\n"
             tables = "".join(_format_table(*table) for table in translation.tables.items())
-            example.write_new(node_file, heading + tables)
+            example.write_new(node_file, heading + tables + _http_as_comment(server))
             undo.callback(node_file.unlink)
         if translation.is_broker:
             try:
@@ -112,6 +118,21 @@ def _report(server: KafkaServer, node_file: Path) -> Iterator[str]:
         if entries:
             yield heading
             yield from (f"  {entry}" for entry in entries)
+
+
+def _http_as_comment(server: KafkaServer) -> str:
+    """The table for metrics. It is a comment, because the controller had no such port."""
+    # The line port already has the address and the TLS with which this cluster's users can log in.
+    table = dict(server.translation.tables["line"])
+    for key in table.keys() & {"listen", "advertised"}:
+        host, _, port = str(table[key]).rpartition(":")
+        table[key] = f"{host}:{int(port) + _HTTP_ABOVE_LINE_PORT}"
+    lines = [
+        "For Prometheus metrics at /metrics, install YAKt with its extra `http`, and uncomment this table.",
+        "The port accepts commands too, so open it to other hosts only with TLS and logins (docs/security.md).",
+        *_format_table("http", table).strip().splitlines(),
+    ]
+    return "\n" + "".join(f"# {line}\n" for line in lines)
 
 
 def _format_table(name: str, table: Mapping[str, Setting]) -> str:

@@ -6,19 +6,22 @@ from pathlib import Path
 
 from yakt.ops.setup.combined import format_voters
 from yakt.ops.setup.kafka_server import KafkaServer
+from yakt.ops.setup.node_service import OVERRIDE_FILE, NodeService
 from yakt.storage.format import LOG_DIRECTORY
 
 
-def for_controller(server: KafkaServer, node_file: Path) -> Iterator[str]:
+def for_controller(server: KafkaServer, service: NodeService, node_file: Path) -> Iterator[str]:
     """The steps for a quorum of dedicated controllers."""
     yield "What to do next (docs/moving.md):"
-    yield from _check(server, node_file)
-    yield "2. Stop all controllers, save a copy of their directories, and start all nodes:"
-    yield _command("yakt serve", node_file)
-    yield from _look(server, 3)
+    yield from _prepare(server, service, node_file)
+    yield "2. Stop all controllers, and save a copy of their directories."
+    yield from _disable_kafka()
+    yield "3. Start all nodes."
+    yield from _start_node(service, node_file)
+    yield from _look(server, 4)
 
 
-def for_combined_quorum(server: KafkaServer, node_file: Path, broker_file: Path) -> Iterator[str]:
+def for_combined_quorum(server: KafkaServer, service: NodeService, node_file: Path, broker_file: Path) -> Iterator[str]:
     """The steps for a controller, combined or not, of a quorum that has combined servers."""
     translation = server.translation
     metadata = server.log_dirs[0]
@@ -26,14 +29,16 @@ def for_combined_quorum(server: KafkaServer, node_file: Path, broker_file: Path)
     yield "Translate the file of every server first. Finish each step on all machines before you begin the next."
     if others := sorted(server.stored.brokers - translation.voters.keys()):
         yield f"That includes the brokers that are not voters: {', '.join(map(str, others))}."
-    yield from _check(server, node_file)
+    yield from _prepare(server, service, node_file)
     yield "2. Stop any separate brokers, and then all other servers at the same time, with SIGTERM."
+    yield from _disable_kafka()
     yield "3. Find the voter whose metadata log has the highest epoch, and among those the highest offset:"
     yield _command("yakt snapshot verify", metadata)
     yield "4. On the machine of that voter ONLY, restore the node:"
     yield _command("yakt snapshot restore", metadata, "--config", node_file, "--one-node")
     yield "5. Start all nodes. Wait until each has as many topics as in step 3: brokers discard those that it lacks."
-    yield _command("yakt serve", node_file)
+    yield from _start_node(service, node_file)
+    yield "   Count the topics:"
     yield _command("yakt snapshot verify", translation.tables["node"]["data"])
     if translation.is_broker:
         yield "6. Move the old metadata log away, and start the broker with its new file:"
@@ -49,13 +54,36 @@ def for_combined_quorum(server: KafkaServer, node_file: Path, broker_file: Path)
 def for_broker(server: KafkaServer, broker_file: Path) -> Iterator[str]:
     """The steps for a separate broker whose controllers are combined servers."""
     yield "This server is only a broker, so it gets no node. Stop it before the combined servers (docs/moving.md)."
+    yield from _disable_kafka()
     yield "When all nodes have the metadata, move the old metadata log away, and start the broker with its new file:"
     yield from _start_broker(server, broker_file)
 
 
-def _check(server: KafkaServer, node_file: Path) -> Iterator[str]:
-    yield "1. While Kafka still runs, repeat this check until it finds no obstacle on any machine:"
+def _prepare(server: KafkaServer, service: NodeService, node_file: Path) -> Iterator[str]:
+    yield "1. Prepare the node while Kafka still runs."
+    yield f"   Nodes have no JMX. For metrics, uncomment [http] in {node_file}, and let Prometheus read /metrics."
+    if server.translation.has_combined_voters:
+        yield "   Create the node's directory:"
+        yield _command("sudo install -d -m 700 -o", service.user, service.directory)
+    yield "   With systemd, install yakt.service without enabling it (docs/operations.md), and give it the directory:"
+    yield _command("sudo mkdir -p", OVERRIDE_FILE.parent)
+    yield _command(r"printf '%s\n'", *service.override) + f" | sudo tee {OVERRIDE_FILE}"
+    yield _command("sudo systemctl", "daemon-reload")
+    yield f"   As the user {service.user}, repeat this check until it finds no obstacle on any machine:"
     yield _command("yakt check-config", node_file, "--from-kafka", server.file)
+
+
+def _disable_kafka() -> Iterator[str]:
+    yield "   Disable this server's service, or a reboot starts it again. With systemd, put in the name of its unit:"
+    yield _command("sudo systemctl disable --now", "KAFKA_SERVICE")
+
+
+def _start_node(service: NodeService, node_file: Path) -> Iterator[str]:
+    yield "   With systemd:"
+    yield _command("sudo install -D -m 644", node_file, "/etc/yakt/node.toml")
+    yield _command("sudo systemctl enable --now", "yakt")
+    yield f"   Or else, as the user {service.user}:"
+    yield _command("yakt serve", node_file)
 
 
 def _look(server: KafkaServer, step: int) -> Iterator[str]:
@@ -78,6 +106,7 @@ def _start_broker(server: KafkaServer, broker_file: Path) -> Iterator[str]:
     yield _command("mv", server.log_dirs[0] / LOG_DIRECTORY, away)
     yield _command("kafka-server-start.sh", broker_file)
     yield "   Keep the server's KAFKA_OPTS, and any --override options for security."
+    yield "   Enable Kafka's service again only after you have made it use the new file."
 
 
 def _command(program: str, *words: object) -> str:
