@@ -5,14 +5,19 @@ import stat
 import sys
 from contextlib import closing
 
+import attrs
 import pytest
+import trio
 
 from tests.ops.backup.snapshots import SNAPSHOT_ID, small_image, snapshot_bytes
 from tests.storage.directories import CLUSTER, DIRECTORY_ID
 from tests.support.kafka_lock import REFUSAL, kafka_started, keeps_kafka_out, state_of
+from tests.support.polling import until
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.errors import DamagedDirectoryError, StorageError
 from yakt.ids import ZERO_UUID
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs
 from yakt.repair.start import lock_for_repair
 from yakt.storage import format as fmt
 from yakt.storage import kafka_lock
@@ -153,6 +158,21 @@ def test_a_store_writes_no_more_if_kafka_has_got_in(tmp_path, fill):
             begin_epoch(store, 2)
         store.close(clean=False)
         assert state_of(tmp_path) == before
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+async def test_an_idle_node_stops_if_kafka_has_got_in(tmp_path):
+    [config] = dev_configs(tmp_path, nodes=1, base_port=0)
+    async with open_cluster([attrs.evolve(config, http=None)], tmp_path, print) as cluster:
+        cluster.start(1)
+        await cluster.wait_serving()
+        await until(lambda: not (config.node.data / ".lock").exists())
+        cluster.pause(1)  # Otherwise the node could lock the new file first.
+        with kafka_started(config.node.data), trio.fail_after(60):
+            cluster.nodes[1].resume()
+            await cluster.nodes[1].wait_until("down")
+    assert "Kafka has locked the data directory" in cluster.nodes[1].log_path.read_text()
 
 
 def test_a_file_that_cannot_be_locked_is_not_taken_for_a_free_one(tmp_path):

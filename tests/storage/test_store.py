@@ -55,7 +55,7 @@ def reopened(
 
 def test_the_first_start_creates_all_files(directory: DirectoryUnderTest) -> None:
     store = directory.open()
-    assert [name for name in directory.names() if name != fmt.LOCK] == [
+    assert [name for name in directory.names() if name not in (fmt.LOCK, fmt.KAFKA_LOCK)] == [
         "__cluster_metadata-0/00000000000000000000.log",
         "__cluster_metadata-0/leader-epoch-checkpoint",
         "__cluster_metadata-0/partition.metadata",
