@@ -147,6 +147,9 @@ WITNESSES = {
     "election-forgets-last-leader": "replicas=2 min_isr=1 elr=1: stop 12, kill 11",
     "election-during-catch-up": f"replicas=2: {CATCH_UP}, wait 24",
     "election-in-failed-directory": "replicas=2: fail_directory 11",
+    "batch-awaits-first-follower": f"replicas=2 partitions=2: demote 12, {CATCH_UP}, wait 12",
+    "batch-notes-last-change": f"replicas=2 partitions=2: demote 12, {CATCH_UP}, wait 12",
+    "batch-marks-first-replica": "replicas=2 partitions=2: stop 12, stop 11, wipe 11",
     "isr-ignores-broker-epoch": (
         "replicas=2: delay 11, fence 12, repair 12, power_off 12, fence 12, cut 12, start 12, send 11, stop 11"
     ),
@@ -192,7 +195,7 @@ def test_shortening_leaves_only_the_steps_that_matter():
 
 def test_a_search_prints_a_failure_that_can_be_replayed(capsys):
     bug = "--bug=election-always-unclean"
-    assert main([bug, "--histories=20"]) == 1
+    assert main([bug, "--histories=60"]) == 1
     output = capsys.readouterr().out
     assert "Under Kafka's rules:" in output
     text = output.split("'")[1]

@@ -100,6 +100,7 @@ class Broker:
         known = self.metadata.rows if self.metadata else ()
         self.metadata = metadata
         self.applied_offset = max(self.applied_offset, metadata.offset)
+        assigned = []
         for row in () if self.failed_directories else metadata.rows:
             before = known[row.partition] if known else None
             if row is before:
@@ -107,7 +108,9 @@ class Broker:
             self.replicas[row.partition].apply(row, self.world.now)
             directory = row.directory_on(self.id)
             if directory != self.directory and (before is None or directory != before.directory_on(self.id)):
-                self.outbox.append(c.AssignDirectories(self.id, self.epoch, ((self.directory, *row.key),)))
+                assigned.append((self.directory, *row.key))
+        if assigned:
+            self.outbox.append(c.AssignDirectories(self.id, self.epoch, tuple(assigned)))
 
     def fetch(self, is_slow):
         for number, replica in enumerate(self.replicas):
@@ -119,12 +122,18 @@ class Broker:
                 replica.fetch(leader, self.world.now, is_slow)
 
     def request_isr(self, change):
-        self.outbox.append(c.AlterPartitions(self.id, self.epoch, (change,)))
+        """As in Kafka's AlterPartitionManager, the unsent changes of different partitions share a request."""
+        changes = (change,)
+        match self.outbox[-1:]:
+            case [c.AlterPartitions(changes=unsent)] if all(one.partition != change.partition for one in unsent):
+                self.outbox.pop()
+                changes = (*unsent, change)
+        self.outbox.append(c.AlterPartitions(self.id, self.epoch, changes))
 
     def send(self):
         """Deliver the oldest request, and its response."""
         request = self.outbox.pop(0)
         answer = self.world.do(request)
         if answer and isinstance(request, c.AlterPartitions):
-            [change] = request.changes
-            self.replicas[change.partition].note_response(change, answer["partitions"][0], self.world.now)
+            for change, response in zip(request.changes, answer["partitions"], strict=True):
+                self.replicas[change.partition].note_response(change, response, self.world.now)

@@ -66,7 +66,8 @@ class KafkaController:
             case c.AlterPartitions():
                 return {"partitions": [self._alter(change) for change in command.changes]}
             case c.AssignDirectories():
-                self._assign(command)
+                for directory, _, number in command.assigned:
+                    self._assign(command, directory, self.rows[number])
             case c.FenceBroker() | c.HeartbeatBroker(shutdown=True):
                 self.active.pop(command.id, None)
                 self.heartbeat_at.pop(command.id, None)
@@ -117,9 +118,7 @@ class KafkaController:
         row = self.rows[change.partition]
         return {"error": 0, "isr": row.isr, "leader_epoch": row.leader_epoch, "partition_epoch": row.partition_epoch}
 
-    def _assign(self, command):
-        [(directory, _, number)] = command.assigned
-        row = self.rows[number]
+    def _assign(self, command, directory, row):
         directories = tuple(directory if one == command.broker else row.directory_on(one) for one in row.replicas)
         row = replace(row, directories=directories)
         if directory in self.directories[command.broker]:

@@ -74,6 +74,8 @@ class Referee:
         self.leader_hindered_at = -1
         self.elections = []
         self.needed_operator = False
+        self.has_barred_replica = False
+        """Whether a new directory id has ever kept a running replica from leading, where Kafka would have let it."""
         self.restart_wait()
 
     def restart_wait(self):
@@ -83,7 +85,7 @@ class Referee:
         before, after = self.world.versions[-2:]
         if before.min_isr != after.min_isr and self.row.leader != NO_LEADER:
             self.eligible.clear()
-        if isinstance(command, c.AssignDirectories) and command.assigned[0][2] == self.row.partition:
+        if isinstance(command, c.AssignDirectories) and any(one[1:] == self.row.key for one in command.assigned):
             self.unreported.discard(command.broker)
             self._trust_in_sync()
         for row in rows:
@@ -95,6 +97,9 @@ class Referee:
                 self.new_ids.add(command.id)
                 self.unreported.add(command.id)
         self._trust_in_sync()
+        if self.row.leader == NO_LEADER and self.new_ids & after.active.keys():
+            may_lead = set(self.row.replicas) if self.world.setup.unclean else self._last_in_sync()
+            self.has_barred_replica |= bool(may_lead & self.new_ids & after.active.keys())
         if not self.eligible.issuperset(self.row.elr):
             raise ViolationError("the ELR has a replica that may lack committed records")
         if self.row.leader != NO_LEADER and not self._available(self.row, [self.row.leader]):
@@ -108,11 +113,11 @@ class Referee:
         world = self.world
         before = self.row
         if isinstance(command, c.AlterPartitions):
-            [change] = command.changes
+            [change] = [one for one in command.changes if one.partition == row.partition]
             if (change.leader_epoch, change.partition_epoch) != (before.leader_epoch, before.partition_epoch):
                 raise ViolationError("an ISR change with an outdated epoch was accepted")
             for member in set(row.isr).difference(before.isr):
-                self._note_join(member, command)
+                self._note_join(member, command.broker, change)
         claim = None
         if row.leader not in (before.leader, NO_LEADER):
             claim = self._note_election(row, command)
@@ -128,14 +133,14 @@ class Referee:
         self.row = row
         self.restart_wait()
 
-    def _note_join(self, member, command):
+    def _note_join(self, member, leader_id, change):
         if self.row.directory_on(member) == LOST:
             self.new_ids.discard(member)  # The report of an earlier new id will do.
         self.joined_at[member] = self.world.now
         self.joined_under[member] = (self.world.controller.epoch, self.row.leader)
         self.stale_joins.discard(member)
-        leader = self.world.brokers[command.broker].replicas[self.row.partition]
-        if command.changes[0] is not leader.pending:
+        leader = self.world.brokers[leader_id].replicas[self.row.partition]
+        if change is not leader.pending:
             self.stale_joins.add(member)
 
     # --- safety

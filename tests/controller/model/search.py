@@ -97,7 +97,7 @@ def random_history(seed):
     setup = Setup(
         replicas=replicas,
         min_isr=chance.choice((1, 2, 2, replicas)),
-        partitions=3 if replicas == 3 and auto_demotion and chance.random() < 0.25 else 1,
+        partitions=replicas if chance.random() < (0.25 if auto_demotion else 0.1) else 1,
         elr=int(chance.random() < 0.6),
         unclean=int(chance.random() < 0.1),
         auto_demotion=auto_demotion,
