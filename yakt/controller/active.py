@@ -176,44 +176,73 @@ class ActiveController:
         try:
             if self._large_command is not None:
                 return self._continue(self._large_command)
-            command, options, origin = request.command, request.options, request.origin
+
+            # Decisions read the time and the sender from the context. All commands of a turn have the same `now`.
+            command = request.command
+            options = request.options
+            origin = request.origin
             context = self._context
-            self._command_offset = context.next_offset
             if now != context.now:
                 self.delta.suggestions_left = SUGGESTIONS_MAX
-            context.now, context.now_ms = now, now_ms
-            context.origin, context.options = origin, options
+            context.now = now
+            context.now_ms = now_ms
+            context.origin = origin
+            context.options = options
+            self._command_offset = context.next_offset
+
+            # A command with a request id may be a retry. That gets its first answer, so it must come before the
+            # precondition, which the first attempt has made false. The checksum detects an id that is reused.
             crc = 0
             if origin.request:
                 crc = command_crc(command)
-                first = find_first(self.delta, origin, crc)
-                end_offset = None if first is None else self._find_end(first.offset, command)
-                if first is not None and end_offset is not None:
-                    answer = Answer({"offset": end_offset - 1, **first.answer})
-                    return CommandOutcome(answer, Offset(end_offset), False)
+                if (first_outcome := self._find_first_outcome(request, crc)) is not None:
+                    return first_outcome
+
             if type(command) is Batch:
                 return self._continue(self._submit_batch(command, request))
+
+            # Even a refused registration proves that brokers reach this node, so it need not hand over (`handovers`).
             if type(command) is RegisterKafkaBroker and command.cluster_id == context.settings.cluster_id:
                 self.sessions.note_contact(now, is_running=False)
+
             if options.if_offset is not None:
                 check_unchanged(self.delta, context.quorum, command, options.if_offset)  # type: ignore[arg-type]
             decision = self._decide[type(command)](self.delta, command, context)
+
+            # Most decisions are a short list, and are written at once. The general way handles the rest: dry runs, and
+            # records that are many or not yet counted, which would keep the node from its other work.
             records = decision.records
-            if options.check or not isinstance(records, list) or len(records) + decision.implied > PIECE_RECORDS:
-                return self._continue(self._finish_in_pieces(decision, request, crc))
-            return self._write(decision, records, origin, crc)
+            if not options.check and isinstance(records, list) and len(records) + decision.implied <= PIECE_RECORDS:
+                return self._write(decision, records, origin, crc)
+            return self._continue(self._finish_in_pieces(decision, request, crc))
         except Exception as exc:
-            return self._refuse(request, exc, wrote=self._context.next_offset != self._command_offset)
+            # An operation that is written in several parts can fail after some of them.
+            has_written = self._context.next_offset != self._command_offset
+            return self._refuse(request, exc, wrote=has_written)
+
+    def _find_first_outcome(self, request: Request, crc: int) -> CommandOutcome | None:
+        """The outcome of an earlier request with this id; None if the command still has to be carried out."""
+        first = find_first(self.delta, request.origin, crc)
+        if first is None:
+            return None
+        end_offset = self._find_end(first.offset, request.command)
+        if end_offset is None:
+            return None
+        answer = Answer({"offset": end_offset - 1, **first.answer})
+        return CommandOutcome(answer, Offset(end_offset), False)
 
     def _refuse(self, request: Request, exc: Exception, *, wrote: bool) -> CommandOutcome:
         """Return the outcome of a command that raised. Records that it has replayed but not written are rolled back."""
+        # An ordinary refusal has changed nothing. That of a registration is reported, so that EXPLAIN can give it.
         if isinstance(exc, RefusedError) and exc.code != FAULT and not wrote:
             if isinstance(request.command, RegisterBroker | RegisterKafkaBroker) and not request.options.check:
                 self.on_refused_broker(request.command.id, request.origin.address, exc, self.end_offset)
             return CommandOutcome(exc.with_traceback(None), self.end_offset, False)
+
+        # Anything else is a bug in YAKt. It fails this command, and the node goes on.
         self._take_back(f"the command {type(request.command).__name__}", exc)
         if isinstance(exc, RefusedError) and not wrote:
-            return CommandOutcome(exc, self.end_offset, False)
+            return CommandOutcome(exc, self.end_offset, False)  # This FAULT already has a message for the client.
         message = f"the controller failed while it decided this command ({type(exc).__name__}); its log has the details"
         return CommandOutcome(RefusedError(FAULT, message, kafka=-1, maybe=wrote), self.end_offset, wrote)
 
@@ -232,13 +261,21 @@ class ActiveController:
         This is true of a routine heartbeat from a broker that has a session, and that no pending record changes.
         The heartbeat counts as decided before all of those commands.
         """
-        command, options = request.command, request.options
-        if type(command) is not HeartbeatBroker or request.origin.request or options.check:
+        command = request.command
+        if type(command) is not HeartbeatBroker:
             return False
-        row = self.image.brokers.get(command.id)
-        if row is None or self.delta.brokers.get(command.id) is not row or options.if_offset is not None:
+
+        # Only `submit` handles request ids, dry runs and preconditions.
+        if request.origin.request or request.options.check or request.options.if_offset is not None:
             return False
-        return self.sessions.left_s(row.id, row.epoch, now) > 0 and is_routine(self.image, command, row)
+
+        # The answer comes from the committed state, so it must not contradict a pending change, such as a fencing.
+        broker = self.image.brokers.get(command.id)
+        if broker is None or self.delta.brokers.get(command.id) is not broker:
+            return False
+
+        has_session = self.sessions.left_s(broker.id, broker.epoch, now) > 0
+        return has_session and is_routine(self.image, command, broker)
 
     def let_pass(self, request: Request, now: Instant) -> Answer:
         """Answer a request that `may_pass`, from the committed state. This node must still be confirmed as leader."""
@@ -258,21 +295,30 @@ class ActiveController:
         self, decision: Decision, records: Sequence[Record], origin: Origin, crc: int, encoded: Sequence[bytes] = ()
     ) -> CommandOutcome:
         """Write all records of the decision; with `encoded`, they are replayed already. Raises RefusedError."""
-        context, writer = self._context, self._writer
+        context = self._context
+        writer = self._writer
         base_offset = context.next_offset
+
         if records:
             is_replayed = bool(encoded)
             if decision.may_split:
-                *parts, (records, encoded) = writer.split(records, encoded)
-                for part, values in parts:
+                # Only the last part carries the request id. If a failover loses that part, a retry does the rest.
+                *earlier_parts, last_part = writer.split(records, encoded)
+                for part, values in earlier_parts:
                     writer.write(part, self._origins.encode(without_request(origin), len(part)), values, is_replayed)
+                records, encoded = last_part
+
             if origin.request:
+                # The answer goes into the log too, so that any later controller can give it to a retry.
                 writer.write(records, encode_tag(origin, len(records), crc, decision.pairs), encoded, is_replayed)
                 remember(self.delta, origin, crc, decision.pairs, context.next_offset - 1)
             else:
                 writer.write(records, self._origins.encode(origin, len(records)), encoded, is_replayed)
         if decision.quorum is not None:
             writer.write_quorum(decision.quorum)
+
+        # The records can no longer be refused, so the decision may now change sessions and jobs. Even an answer without
+        # records waits for `end_offset`, because it rests on earlier decisions that may not be committed.
         end_offset = context.next_offset
         if decision.then is not None:
             decision.then(end_offset - 1)
@@ -281,9 +327,12 @@ class ActiveController:
 
     def _check(self, decision: Decision, records: list[Record]) -> CommandOutcome:
         """Answer a command with `check=true`: what would be written, and whether it would fit. Nothing is written."""
-        level, count = self.delta.metadata_version, len(records)
+        level = self.delta.metadata_version
+        count = len(records)
         if decision.is_bulk:
             records = records[:BULK_RECORDS_SHOWN]
+
+        # Replay the records and take them back, so that a dry run fails where the command would.
         try:
             values = [codec.encode(record, level) for record in records]
             self.delta.replay(self._context.next_offset, records, values)
@@ -293,6 +342,7 @@ class ActiveController:
             self.delta.take_back(self.end_offset)
         if len(records) > RECORDS_MAX and not decision.may_split:
             raise too_many_records(len(records))
+
         rows = [
             Row("record", {"kind": codec.kind_of(record), "fields": cast(Pairs, codec.shown_record(record))})
             for record in records
@@ -300,6 +350,9 @@ class ActiveController:
         pairs: Pairs = {"check": True, "records": count}
         if len(records) < count:
             pairs["cut"] = ["rows"]
+
+        # The command's own pairs are left out, because they can name ids that will never exist. But the rows say too
+        # little about a change of the quorum or a bulk decision, and a warning is what a dry run is for.
         if decision.quorum is not None or decision.is_bulk:
             pairs |= decision.pairs
         elif "warning" in decision.pairs:
@@ -328,13 +381,15 @@ class ActiveController:
         for part in decision.pieces:
             records += part
             if not part:
-                yield
+                yield  # An empty piece asks for a pause.
+
         if request.options.check:
             return self._check(decision, records)
         if len(records) + decision.implied <= PIECE_RECORDS:
             return self._write(decision, records, request.origin, crc)
         if len(records) > RECORDS_MAX and not decision.may_split:
             raise too_many_records(len(records))
+
         yield  # deciding it has already taken as long as a piece
         _, values = yield from self._writer.replay_in_pieces(_pieces(records))
         return self._write(decision, records, request.origin, crc, values)
@@ -344,6 +399,8 @@ class ActiveController:
         assert not request.origin.request
         items: list[Decision | RefusedError] = []
         records, values = yield from self._writer.replay_in_pieces(self._decide_each(batch, items))
+
+        # Each command was replayed, so that the next one could see it. A dry run has to undo that.
         if request.options.check:
             self.delta.take_back(self.end_offset)
             outcome = CommandOutcome(Answer({"check": True, "records": len(records)}), self.end_offset, False)
@@ -355,6 +412,8 @@ class ActiveController:
                     callback(last_offset)
 
             outcome = self._write(Decision(records, {}, call_all), records, request.origin, 0, values)
+
+        # Each command gets its own result, with the offset of the whole operation.
         assert isinstance(outcome.result, Answer)
         common = outcome.result.pairs
         outcome.result.items = [

@@ -32,6 +32,7 @@ an enabled sign is not ruled out for the leader.
 
 import math
 from collections.abc import Callable
+from typing import NamedTuple
 
 from yakt.controller.catch_up import CatchUps
 from yakt.controller.crashes import CrashDetector
@@ -59,6 +60,19 @@ DELAYS_MAX = 3
 """The most delays in a row. Otherwise a leader that asks less often than SHRINK_MEMORY_S would be refused for ever."""
 
 Write = Callable[[list[Record], str], None]
+
+
+class _ShrinkDelay(NamedTuple):
+    """The delay of one leader's requests to remain alone in an ISR. It covers all of that leader's partitions."""
+
+    started_at: float = -math.inf
+    in_a_row: int = 0
+    """How many delays the leader has had since a request was last granted."""
+
+
+def holds(row: PartitionRow, broker_id: int, *, must_leave_isrs: bool) -> bool:
+    """Whether a demoted broker has something to give up in this partition."""
+    return broker_id in row.isr if must_leave_isrs else broker_id == row.leader
 
 
 class AutoDemoter:
@@ -91,8 +105,8 @@ class AutoDemoter:
         """For each automatically demoted broker, when it last showed a sign."""
         self._suspected_at: dict[int, float] = {}
         """For the active brokers that have shown a sign or its beginning within QUIET_S, when they last did."""
-        self._shrinks: dict[int, tuple[float, int]] = {}
-        """By leader, when its present delay started, and how many it has had since a request was last granted."""
+        self._shrinks: dict[int, _ShrinkDelay] = {}
+        """The latest delay of each leader."""
 
     @property
     def deadline(self) -> Instant:
@@ -120,24 +134,54 @@ class AutoDemoter:
             self.catch_ups.note_joins(grown, now)
 
     def delays_shrink(self, row: PartitionRow, now: Instant, is_dry_run: bool) -> bool:
-        """Whether to refuse the request of a partition's leader to remain alone in the ISR."""
+        """Whether to refuse the request of a partition's leader to remain alone in the ISR.
+
+        The leader may be the one at fault. While its followers stay in the ISR, a demotion can still elect them.
+        """
         clock = self._sessions.clock(now)
-        expected = {Sign.DROPPED, *self.detector.possible_signs(row.leader, clock)}
-        if self._settings.demote_brokers_on.isdisjoint(expected):
+        if not self._is_delay_useful(row, clock):
             return False
+
+        delay = self._delay_for(row.leader, clock)
+        is_delayed = delay.started_at > clock - SHRINK_DELAY_S
+        if is_dry_run:
+            return is_delayed
+
+        if not is_delayed:
+            # The start is kept, so that the leader's other partitions do not wait again in this incident.
+            self._shrinks[row.leader] = _ShrinkDelay(delay.started_at, in_a_row=0)
+            return False
+
+        self._shrinks[row.leader] = delay
+        if self.catch_ups.is_running(row, now):
+            self.catch_ups.start(row, now)  # The follower has not caught up, and yet stays in the ISR.
+        return True
+
+    def _is_delay_useful(self, row: PartitionRow, clock: float) -> bool:
+        """Whether the leader may yet be demoted, and producers with acks=all can only gain from waiting for that."""
+        # *Dropped* is never ruled out, because the other leaders report only at their next check of their ISRs.
+        possible_signs = {Sign.DROPPED, *self.detector.possible_signs(row.leader, clock)}
+        if self._settings.demote_brokers_on.isdisjoint(possible_signs):
+            return False
+
+        min_isr = Minimums(self._state, self._settings.min_insync_replicas).of(row)
+        if min_isr < 2:
+            return False  # The leader could take writes alone, so a delay would prolong the outage.
+
+        # A new leader helps only if enough replicas remain for min ISR without the present one.
         active = [broker for broker in map(self._state.brokers.get, row.replicas) if broker and broker.active]
-        if not 2 <= Minimums(self._state, self._settings.min_insync_replicas).of(row) < len(active):
-            return False
-        first_at, delays = self._shrinks.get(row.leader, (-math.inf, 0))
-        if clock - first_at > SHRINK_MEMORY_S:
-            first_at = clock if delays < DELAYS_MAX else clock - SHRINK_DELAY_S
-            delays += 1
-        is_delayed = first_at > clock - SHRINK_DELAY_S
-        if not is_dry_run:
-            self._shrinks[row.leader] = (first_at, delays if is_delayed else 0)
-            if is_delayed and self.catch_ups.is_running(row, now):
-                self.catch_ups.start(row, now)  # The follower has not caught up, and yet stays in the ISR.
-        return is_delayed
+        return len(active) - 1 >= min_isr
+
+    def _delay_for(self, leader: int, clock: float) -> _ShrinkDelay:
+        """The delay that applies to a request now. It may be over already."""
+        latest = self._shrinks.get(leader, _ShrinkDelay())
+        is_same_incident = clock - latest.started_at <= SHRINK_MEMORY_S
+        if is_same_incident:
+            return latest
+        if latest.in_a_row >= DELAYS_MAX:
+            # The leader asks so seldom that each request looks like a new incident. This delay is over at once.
+            return _ShrinkDelay(clock - SHRINK_DELAY_S, latest.in_a_row + 1)
+        return _ShrinkDelay(clock, latest.in_a_row + 1)
 
     # --- the decision -------------------------------------------------------------------------------------------------
 
@@ -227,20 +271,41 @@ class AutoDemoter:
         self.note_demotion(broker_id, now)
 
     def _repeat_jobs(self, now: Instant) -> None:
-        """Start a pass if its inputs have changed. It reads only `held`, unless the counts show further partitions."""
+        """Start another pass of the job of each demoted broker, unless that pass could change nothing."""
+        # Only active brokers have evidence. Forget those that were promoted, and those that fencing has dealt with.
+        demoted = sorted(broker_id for broker_id in self.detector.evidence if is_demoted(self._state, broker_id))
+        self.held = {broker_id: self.held.get(broker_id, set()) for broker_id in demoted}
+        self.last_pass = {broker_id: self.last_pass.get(broker_id) for broker_id in demoted}
+
+        # A job over many partitions can outlast REPEAT_S, and further passes must not pile up behind it.
+        busy = {job.broker_id for job in self._jobs}
+        for broker_id in demoted:
+            if broker_id not in busy:
+                self._repeat_job(broker_id, now)
+
+    def _repeat_job(self, broker_id: int, now: Instant) -> None:
         image = self._state.image
         table = image.partition_table
-        busy = {job.broker_id for job in self._jobs}
-        self.held = {one: self.held.get(one, set()) for one in self.detector.evidence if is_demoted(self._state, one)}
-        self.last_pass = {one: self.last_pass.get(one) for one in self.held}
-        for broker_id in sorted(self.held.keys() - busy):
-            must_leave = self.must_leave_isrs(broker_id, now)
-            in_sync_count = table.count_of(broker_id) - table.counts.out_of_sync[broker_id]
-            count = in_sync_count if must_leave else table.counts.led[broker_id]
-            inputs = (image.hash, degraded_brokers(self._state), must_leave)
-            if count and inputs != self.last_pass[broker_id]:
-                self.last_pass[broker_id] = inputs
-                held = self.held.pop(broker_id)
-                rows = filter(None, map(table.get, sorted(held) if len(held) <= LOOKUP_MAX else ()))
-                keys = [row.key for row in rows if broker_id in (row.isr if must_leave else (row.leader,))]
-                self._jobs.add(JobKind.KEEP_DEMOTED, broker_id, keys=keys if len(keys) == count else None)
+        must_leave = self.must_leave_isrs(broker_id, now)
+
+        # The image's counts tell how many partitions the broker `holds`, without reading any.
+        in_sync_count = table.count_of(broker_id) - table.counts.out_of_sync[broker_id]
+        held_count = in_sync_count if must_leave else table.counts.led[broker_id]
+        if held_count == 0:
+            return
+
+        # With the same inputs, a pass would leave the same partitions where they are. The hash omits the signs.
+        inputs = (image.hash, degraded_brokers(self._state), must_leave)
+        if inputs == self.last_pass[broker_id]:
+            return
+        self.last_pass[broker_id] = inputs
+
+        # If the last pass has seen all that the broker still holds, the job reads only those partitions. Otherwise, or
+        # if they are too many to look up at once, it searches all of the broker's. Either way it fills `held` anew.
+        seen = self.held.pop(broker_id)
+        still_held: list[PartitionKey] = []
+        if len(seen) <= LOOKUP_MAX:
+            rows = filter(None, map(table.get, sorted(seen)))
+            still_held = [row.key for row in rows if holds(row, broker_id, must_leave_isrs=must_leave)]
+        is_complete = len(still_held) == held_count
+        self._jobs.add(JobKind.KEEP_DEMOTED, broker_id, keys=still_held if is_complete else None)

@@ -21,7 +21,7 @@ from yakt.metadata.entities import Entity
 from yakt.metadata.limits import SHORT_TEXT_MAX, is_too_long
 from yakt.metadata.printable import as_word
 from yakt.metadata.records import ConfigRecord, Record
-from yakt.metadata.rows import BROKER_CONFIG, ENTITY_KINDS, TOPIC_CONFIG
+from yakt.metadata.rows import BROKER_CONFIG, ENTITY_KINDS, TOPIC_CONFIG, ConfigKey
 from yakt.metadata.topic_names import check_name
 from yakt.wire.schema import STRING_SIZE_MAX
 
@@ -142,65 +142,108 @@ def _change(
 ) -> Decision:
     """Set or delete (None) the given configs of one resource; with `replace`, delete all others.
 
-    A value that does not change is not written, except for brokers: they reload files that a config names whenever the
-    config is written.
-
     `is_forwarded`: a broker has checked the configs of brokers, and knows its own release better than our table does.
     Any other request is checked here, also one that a Kafka client sends straight to the controller. Kafka's own
     controllers store such a value unchecked, after which brokers drop it and may delete records by their defaults.
     """
-    resource = resource_type, name = config_resource(entity)
+    resource = config_resource(entity)
+    resource_type, name = resource
+    is_broker = resource_type == BROKER_CONFIG
     before = state.configs_set(resource_type, name)
-    sets_least = MIN_INSYNC_REPLICAS in given or (replace and MIN_INSYNC_REPLICAS in before)
-    if sets_least:
+
+    # First, whether this resource may be changed in this way at all.
+    touches_min_isr = MIN_INSYNC_REPLICAS in given or (replace and MIN_INSYNC_REPLICAS in before)
+    if touches_min_isr:
         eligible_leaders.check_config(state, resource, given.get(MIN_INSYNC_REPLICAS))
-    # The configs of a broker outlive its registration, and apply again when it returns, so they can still be deleted.
-    if resource_type != BROKER_CONFIG or not before or any(value is not None for value in given.values()):
-        _check_resource(state, context, resource_type, name)
-    if resource_type == BROKER_CONFIG and CORDONED_LOG_DIRS in given:
-        was, will_be = before.get(CORDONED_LOG_DIRS), given[CORDONED_LOG_DIRS]
-        config_keys.check_cordoned(was, will_be, state.metadata_version, is_forwarded=is_forwarded)
+    if is_broker:
+        _check_broker_change(state, context, name, given, before, is_forwarded=is_forwarded)
+    else:
+        _check_resource(state, resource_type, name)
+
+    # Then each value by itself. One that is already stored passes, even if an earlier release accepted it wrongly.
     records: list[Record] = []
     for key, value in given.items():
         if value is None:
             continue
-        if before.get(key) != value:
+        is_new = before.get(key) != value
+        if is_new:
             config_keys.check_value(entity.kind, key, value, context.settings.broker_properties)
-        elif resource_type != BROKER_CONFIG:
-            continue
-        records.append(ConfigRecord(resource_type, name, key, value))
-    may_delete = replace or len(records) < len(given)
+        # Brokers reload a file, such as a keystore, whenever its config is written. So they get unchanged values too.
+        if is_new or is_broker:
+            records.append(ConfigRecord(resource_type, name, key, value))
+
+    # Then the configs as a whole, which also shows what is deleted. The usual command skips this, because it only sets
+    # values that are independent of the others.
     warnings: list[str] = []
-    if may_delete or resource_type == BROKER_CONFIG or config_keys.may_conflict(before, given):
+    may_delete = replace or len(records) < len(given)  # A given key without a record is deleted or unchanged.
+    if may_delete or is_broker or config_keys.may_conflict(before, given):
         after = _all_after(entity.kind, before, given, replace=replace)
         warnings = check_together(state, context.settings, entity.kind, before, after)
-        if resource_type == BROKER_CONFIG and not is_forwarded:
+        if is_broker and not is_forwarded:
             warnings = broker_configs.check_change(state, name, given, before, after)
         for key in before:
             if key not in after:
                 records.append(ConfigRecord(resource_type, name, key, None))
-    changes_min_isr = sets_least and given.get(MIN_INSYNC_REPLICAS) != before.get(MIN_INSYNC_REPLICAS)
-    if changes_min_isr:
+
+    # The change is valid. A new min ISR also changes which replicas may be elected.
+    decision = Decision(records, {})
+    if touches_min_isr and given.get(MIN_INSYNC_REPLICAS) != before.get(MIN_INSYNC_REPLICAS):
         elr_records, elr_warnings = eligible_leaders.records_after_change(state, resource)
-        records += elr_records
+        decision.records = records + elr_records
         warnings += elr_warnings
-        if not context.options.check:
-            context.demoter.catch_ups.note_min_isr_change(context.now)
+        _note_min_isr_change(decision, resource, context)
+
+    # Only the first few warnings are shown, so the risks for records and clients come first.
     if not config_warnings.RISKY_KEYS.isdisjoint(given):
         warnings = config_warnings.risks(state, resource, given, before) + warnings
     if resource_type == TOPIC_CONFIG:
-        for key in _THROTTLED_REPLICAS:
-            if key in given and _is_unreadable_throttle(given[key] or ""):
-                warnings.append(
-                    f"brokers cannot read the empty items of {key}, so this throttle does not apply: "
-                    "remove the extra commas"
-                )
-    decision = Decision(records, {"warning": _joined(warnings)} if warnings else {})
-    if changes_min_isr:
-        decision.when_written(partial(context.min_isr_changes.note, resource))
-    if resource_type == BROKER_CONFIG and (demoted := given.get(DEMOTED)) is not None:
+        warnings += _throttle_warnings(given)
+    if warnings:
+        decision.pairs["warning"] = _joined(warnings)
+
+    # A demotion is stored as a config, so that Kafka's tools can set it. It must then move the broker's leaderships.
+    if is_broker and (demoted := given.get(DEMOTED)) is not None:
         return demotion.with_config(decision, name, demoted, context)
     return decision
+
+
+def _check_broker_change(
+    state: State,
+    context: DecisionContext,
+    name: str,
+    given: Mapping[str, str | None],
+    before: Mapping[str, str],
+    *,
+    is_forwarded: bool,
+) -> None:
+    """Raise RefusedError if the broker is unknown, or if its directories may not be cordoned by this request."""
+    # The configs of a broker outlive its registration, and apply again when it returns, so they can still be deleted.
+    is_clean_up = bool(before) and all(value is None for value in given.values())
+    if not is_clean_up:
+        _check_broker(state, context, name)
+
+    if CORDONED_LOG_DIRS in given:
+        was = before.get(CORDONED_LOG_DIRS)
+        will_be = given[CORDONED_LOG_DIRS]
+        config_keys.check_cordoned(was, will_be, state.metadata_version, is_forwarded=is_forwarded)
+
+
+def _note_min_isr_change(decision: Decision, resource: ConfigKey, context: DecisionContext) -> None:
+    """Leaders use the old value until they have fetched the new one, so their changes of ISRs need care meanwhile."""
+    decision.when_written(partial(context.min_isr_changes.note, resource))
+    if not context.options.check:
+        context.demoter.catch_ups.note_min_isr_change(context.now)
+
+
+def _throttle_warnings(given: Mapping[str, str | None]) -> list[str]:
+    warnings = []
+    for key in _THROTTLED_REPLICAS:
+        if key in given and _is_unreadable_throttle(given[key] or ""):
+            warnings.append(
+                f"brokers cannot read the empty items of {key}, so this throttle does not apply: "
+                "remove the extra commas"
+            )
+    return warnings
 
 
 def _is_unreadable_throttle(value: str) -> bool:
@@ -230,10 +273,8 @@ def _all_after(kind: str, before: dict[str, str], given: dict[str, str | None], 
     return after
 
 
-def _check_resource(state: State, context: DecisionContext, resource_type: int, name: str) -> None:
-    if resource_type == BROKER_CONFIG:
-        _check_broker(state, context, name)
-        return
+def _check_resource(state: State, resource_type: int, name: str) -> None:
+    """Raise RefusedError unless a topic, a group or a subscription of client metrics can have configs by this name."""
     if not name:
         raise errors.invalid_request(f"{ENTITY_KINDS[resource_type]}/ names no resource", key="entity")
     if resource_type == TOPIC_CONFIG:

@@ -16,6 +16,7 @@ replica.lag.time.max.ms has passed. So the job also removes it from the ISRs, if
 
 from collections.abc import Iterable, Iterator
 
+from yakt.controller.auto_demotion import holds
 from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.leader_election import ElectionType, PartitionTarget
 from yakt.controller.partition_change import PartitionChangeBuilder, without
@@ -119,25 +120,49 @@ def job_changes(
     """The changes that the job makes to these partitions of a demoted broker."""
     broker_id = job.broker_id
     demoter = context.demoter
-    is_first_pass = job.kind is JobKind.DEMOTE
-    may_use_elr = is_first_pass or bool(demoter.enabled_signs(broker_id))
-    leaves_isrs = demoter.must_leave_isrs(broker_id, context.now)
     builder = PartitionChangeBuilder(state)
     minimums = Minimums(state, context.settings.min_insync_replicas)
+    leaves_isrs = demoter.must_leave_isrs(broker_id, context.now)
+
+    # The first pass answers the operator's command or a new fault, so it accepts the loss of records with acks=1.
+    # Later passes wait for followers that catch up, and go outside the ISR only while the broker does not serve.
+    is_first_pass = job.kind is JobKind.DEMOTE
+    may_use_elr = is_first_pass or bool(demoter.enabled_signs(broker_id))
+
     for row in rows:
-        if broker_id not in (row.isr if leaves_isrs else (row.leader,)):
+        if not holds(row, broker_id, must_leave_isrs=leaves_isrs):
             continue
-        demoter.held.setdefault(broker_id, set()).add(row.key)
-        change = None
-        may_move = row.leader == broker_id and (len(row.isr) > 1 or (may_use_elr and bool(row.elr)))
-        if may_move and not is_first_pass and demoter.catch_ups.is_running(row, context.now):
+        demoter.held.setdefault(broker_id, set()).add(row.key)  # The next pass may need to read only these.
+
+        has_successor = len(row.isr) > 1 or (may_use_elr and bool(row.elr))
+        may_move_leader = row.leader == broker_id and has_successor
+        if may_move_leader and not is_first_pass and demoter.catch_ups.is_running(row, context.now):
+            # A catch-up ends by time alone, so the next pass must run even if the metadata stays the same.
             demoter.last_pass.pop(broker_id, None)
-        elif leaves_isrs and len(row.isr) > max(ISR_MIN, minimums.of(row)):
-            # Without a new leader epoch, the leader would go on waiting for a follower that was caught up a moment
-            # ago, and its high watermark would stand still (Kafka's Partition.shouldWaitForReplicaToJoinIsr).
-            target = PartitionTarget(without(row.isr, broker_id), begins_epoch=True)
-            change = builder.build(row, target, ElectionType.ONLINE)
-        elif may_move:
+            continue
+
+        if leaves_isrs and _can_spare_member(row, minimums):
+            change = _remove_from_isr(builder, row, broker_id)
+        elif may_move_leader:
             change = builder.depose(row)
+        else:
+            continue
+
+        # The other replicas may be unavailable. A demoted leader is still better than none.
         if change is not None and change.leader != NO_LEADER:
             yield change
+
+
+def _can_spare_member(row: PartitionRow, minimums: Minimums) -> bool:
+    """Whether a smaller ISR would still accept writes with acks=all, and keep two copies of them."""
+    return len(row.isr) > max(ISR_MIN, minimums.of(row))
+
+
+def _remove_from_isr(
+    builder: PartitionChangeBuilder, row: PartitionRow, broker_id: int
+) -> PartitionChangeRecord | None:
+    """The change that removes the broker from the ISR. If the broker leads, that elects another leader."""
+    # Without a new leader epoch, the leader would go on waiting for a follower that was caught up a moment ago, and
+    # its high watermark would stand still (Kafka's Partition.shouldWaitForReplicaToJoinIsr).
+    target = PartitionTarget(without(row.isr, broker_id), begins_epoch=True)
+    return builder.build(row, target, ElectionType.ONLINE)

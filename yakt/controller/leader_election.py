@@ -124,6 +124,29 @@ def choose_unclean(row: PartitionRow, available: Sequence[int], *, is_requested:
     return chosen if chosen not in row.adding or is_requested or row.leader != NO_LEADER else NO_LEADER
 
 
+def _last_resort(
+    row: PartitionRow,
+    draft: Draft,
+    candidates: Sequence[int],
+    available: Sequence[int],
+    target: PartitionTarget,
+    election: ElectionType,
+) -> int:
+    """The replica that leads although it may lack records, or -1. None of the unmarked `candidates` is available."""
+    may_be_unclean = election is ElectionType.UNCLEAN
+
+    # Rule 3: the last leader, once no better replica can return. A marked replica in the ISR or ELR may be intact, so
+    # only an election that accepts a loss gives up on it.
+    awaited = candidates if may_be_unclean else (draft.isr or draft.elr)
+    if not awaited and draft.last_leader in available:
+        return draft.last_leader
+
+    # Rule 4: any replica, because the topic or the operator has chosen availability.
+    if may_be_unclean and available:
+        return choose_unclean(row, available, is_requested=target.is_requested)
+    return NO_LEADER
+
+
 class LeaderElection:
     """Holds the elections of one operation. For the arguments, see `PartitionChangeBuilder`."""
 
@@ -149,32 +172,45 @@ class LeaderElection:
     ) -> tuple[int, bool]:
         """The new leader, or -1, and whether the election is unclean: whether the leader may lack records."""
         candidates = draft.isr or draft.elr
+
+        # A marked replica may be empty. It leads only by exception, and that election always counts as unclean.
         if LOST in draft.directories:
             marked = marked_replicas(draft.replicas, draft.directories)
             leader = self._elect_marked(row, draft, marked, target, election)
             if leader != NO_LEADER:
                 return leader, True
-            candidates = tuple(one for one in candidates if one not in marked)
-        if target.leader is None and election is not _PREFERRED and self._leader_stays(row, draft, candidates):
-            return row.leader, False
-        available = self._available_replicas(draft)
+            candidates = tuple(replica for replica in candidates if replica not in marked)
+
+        # Most changes concern only followers. The rules below would keep the leader too, but look up every replica.
         named = target.leader
-        if named is not None and named in available and (named in candidates or election is ElectionType.UNCLEAN):
-            return named, named not in candidates
-        best = [one for one in available if one in candidates]
-        present = row.leader if row.leader in best else NO_LEADER
+        if named is None and election is not _PREFERRED and self._leader_stays(row, draft, candidates):
+            return row.leader, False
+
+        # Rule 1: the named replica. If it may not lead, the other rules decide, and the caller sees another result.
+        available = self._available_replicas(draft)
+        if named is not None and named in available:
+            if named in candidates:
+                return named, False
+            if election is ElectionType.UNCLEAN:
+                return named, True
+
+        # Ranks count only beside a demoted broker. So without demotions, a sign changes none of Kafka's choices.
+        clean_choices = [replica for replica in available if replica in candidates]
+        may_leader_stay = row.leader in clean_choices
         if not _DEMOTED_RANKS.isdisjoint(map(self.rank, available)):
             available.sort(key=self.rank)
-            best = [one for one in best if self.rank(one) == min(map(self.rank, best))]
-        if best:
-            wants_first = election is _PREFERRED and best[0] == draft.replicas[0]
-            return best[0] if wants_first or present == NO_LEADER else present, False
-        is_marked_replica_awaited = bool(draft.isr or draft.elr) and election is not ElectionType.UNCLEAN
-        if not candidates and draft.last_leader in available and not is_marked_replica_awaited:
-            return draft.last_leader, True
-        if election is not ElectionType.UNCLEAN or not available:
-            return NO_LEADER, False
-        leader = choose_unclean(row, available, is_requested=target.is_requested)
+            best_rank = min(map(self.rank, clean_choices), default=None)
+            clean_choices = [replica for replica in clean_choices if self.rank(replica) == best_rank]
+
+        # Rule 2: a replica with all committed records. Replacing a live leader can lose records with acks=1, so that
+        # leader stays whatever its rank, unless the election is for the preferred replica.
+        if clean_choices:
+            first_choice = clean_choices[0]
+            if election is _PREFERRED and first_choice == draft.replicas[0]:
+                return first_choice, False
+            return (row.leader if may_leader_stay else first_choice), False
+
+        leader = _last_resort(row, draft, candidates, available, target, election)
         return leader, leader != NO_LEADER
 
     def rank(self, broker_id: int) -> Rank:
@@ -211,18 +247,23 @@ class LeaderElection:
         longer tell them apart: all may be intact, or all empty. The replica that was last in sync is then the best.
         """
         may_be_unclean = election is ElectionType.UNCLEAN
-        available = [one for one in marked if one != row.leader and self._is_available(one, UNASSIGNED)]
+        # The mark hides the replica's directory, so only its broker is looked at. A leader is marked only if it has
+        # reported its own directory as lost, and must then not be elected again.
+        available = [replica for replica in marked if replica != row.leader and self._is_available(replica, UNASSIGNED)]
+
         if target.leader is not None:
             return target.leader if may_be_unclean and target.leader in available else NO_LEADER
         if len(marked) < len(draft.replicas):
-            return NO_LEADER
+            return NO_LEADER  # An empty leader would make the unmarked replicas delete their records.
+
         # The draft's ISR lacks the replica that is being marked, even if that one was the last member.
         last_in_sync = draft.isr or draft.elr or row.isr or (draft.last_leader,)
-        ranking = sorted(last_in_sync, key=lambda one: one != draft.last_leader)
+        # Among those, the last leader comes first, because it also has the records with acks=1.
+        ranking = sorted(last_in_sync, key=lambda replica: replica != draft.last_leader)
         if may_be_unclean:
             ranking.append(draft.last_leader)
-            ranking += sorted(available, key=lambda one: one in row.adding)
-        return next((one for one in ranking if one in available), NO_LEADER)
+            ranking += sorted(available, key=lambda replica: replica in row.adding)  # as in `choose_unclean`
+        return next((replica for replica in ranking if replica in available), NO_LEADER)
 
     def _is_available(self, broker_id: int, directory: Uuid) -> bool:
         if broker_id == self._not_active or broker_id in self._fenced_before:

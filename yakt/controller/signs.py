@@ -182,47 +182,95 @@ class SignDetector:
         return set(Sign) if known is None else set(Sign) - known.signs_with(Status.CLEAR)
 
     def _judge_fetches(self, known: Evidence, clock: float, is_late: bool) -> None:
+        """Move a broker that does not fetch towards *stalled*. Only `note_fetch` moves it back.
+
+        `is_late` says that the broker's heartbeat is overdue, or that this controller has not had one yet.
+        """
         fetching = known.fetching
         session_s = known.session.length_s
-        if fetching.status is not Status.CLEAR and (is_late or clock - self._last_fetch_at >= session_s / 2):
-            fetching.since = clock
-        elif clock - fetching.since >= session_s and fetching.status is Status.SUSPECT:
-            fetching.status = Status.SHOWN
-        elif clock - fetching.since >= session_s / 2 and fetching.status is not Status.SHOWN:
-            fetching.status = Status.SUSPECT
+        silent_s = clock - fetching.since
+
+        # A broker without heartbeats is paused or cut off as a whole, which its session handles. If no broker fetches,
+        # the fault is this controller's. Neither says anything about the broker's disk.
+        does_nobody_fetch = clock - self._last_fetch_at >= session_s / 2
+        is_excused = is_late or does_nobody_fetch
+
+        match fetching.status:
+            case Status.UNPROVEN | Status.SUSPECT | Status.SHOWN if is_excused:
+                fetching.since = clock  # The time starts again, but an excuse does not prove that the broker works.
+            case Status.UNPROVEN | Status.CLEAR if silent_s >= session_s / 2:
+                fetching.status = Status.SUSPECT  # CLEAR means "seen to work", so it ends even with an excuse.
+            case Status.SUSPECT if silent_s >= session_s:
+                fetching.status = Status.SHOWN
 
     def _judge_ports(self, known: Evidence, row: BrokerRow, crashes: CrashDetector | None, is_excused: bool) -> None:
-        if crashes is None and known.session.origin is not None:
-            # The first heartbeat would have started crash detection. Without it, the sign could never be seen to end.
+        """Decide whether a broker is *unreachable*. While it `is_excused`, failed probes cannot start the sign."""
+        has_sent_heartbeat = known.session.origin is not None
+        if crashes is None and has_sent_heartbeat:
+            # Crash detection is off, or else that heartbeat would have started it. Without probes, an inherited sign
+            # could never be seen to end.
             known.unreachable_ports = ()
             known.listening = Status.CLEAR
         elif crashes is not None and crashes.host_of(row.id) is not None:
-            failing = crashes.failing_ports(row.id)
-            accepting = crashes.watched_ports(row.id)
-            failed = [port for port, failures in failing.items() if failures >= FAILURES_MIN and not is_excused]
-            ports = {*known.unreachable_ports, *failed, *accepting}
-            reached = {point.name for point in row.end_points if point.port in ports or point.name in known.reached}
-            known.reached = tuple(sorted(reached))
-            known.unreachable_ports = tuple(sorted(ports.difference(accepting)))
-            known.listening = Status.CLEAR
-            if failing:
-                is_suspect = max(failing.values()) >= FAILURES_SUSPECT and self._first_reached_at < math.inf
-                known.listening = Status.SUSPECT if is_suspect else Status.UNPROVEN
+            self._judge_probes(known, row, crashes, is_excused)
+
+        # This also keeps an inherited sign while the broker is not probed yet.
         if known.unreachable_ports:
             known.listening = Status.SHOWN
 
+    def _judge_probes(self, known: Evidence, row: BrokerRow, crashes: CrashDetector, is_excused: bool) -> None:
+        """Take over the results of the probes. Only ports that have ever accepted one count as failing."""
+        failures_by_port = crashes.failing_ports(row.id)
+        accepting = set(crashes.watched_ports(row.id))
+
+        # A port stays unreachable until it accepts a probe. Its count of failures starts anew after a failover.
+        unreachable = set(known.unreachable_ports)
+        if not is_excused:
+            unreachable.update(port for port, failures in failures_by_port.items() if failures >= FAILURES_MIN)
+        known.unreachable_ports = tuple(sorted(unreachable - accepting))
+
+        # Remember by name which listeners have ever worked, so that their failures count after a restart or a
+        # failover too. A listener that the broker no longer has is forgotten.
+        ever_reached = unreachable | accepting
+        names = {point.name for point in row.end_points if point.port in ever_reached or point.name in known.reached}
+        known.reached = tuple(sorted(names))
+
+        # One failure can be a lost packet. And if this controller has never reached anybody, its probes may be blocked.
+        has_reached_anybody = self._first_reached_at < math.inf
+        if not failures_by_port:
+            known.listening = Status.CLEAR
+        elif has_reached_anybody and max(failures_by_port.values()) >= FAILURES_SUSPECT:
+            known.listening = Status.SUSPECT
+        else:
+            known.listening = Status.UNPROVEN
+
     def _judge_reports(self, known: Evidence, clock: float, is_late: bool) -> None:
+        """Decide whether a broker that leaders have dropped from ISRs gets the sign *dropped*, or is cleared."""
         replicating = known.replicating
         waited_s = clock - replicating.since
-        # The counts are of the committed state, so they may lack a report that has just been decided.
+
+        # If the partitions were deleted or moved, the broker could never clear itself by rejoining. The counts are of
+        # the committed state, so they are trusted only once the report has had the time to be committed.
         has_isr_to_rejoin = self._state.image.partition_table.counts.out_of_sync[known.session.broker_id] > 0
-        allowed_s = REJOIN_S if replicating.status is Status.UNPROVEN else CONFIRM_S
-        is_single = len(known.reporters) == 1
-        if (waited_s >= CONFIRM_S and not has_isr_to_rejoin) or (is_single and waited_s > REPORTS_S):
+        if not has_isr_to_rejoin and waited_s >= CONFIRM_S:
             known.set_reporters((), clock)
-        elif not is_single and is_late:
+            return
+
+        # One report may concern only the link to that leader. It expires unless another leader confirms it.
+        if len(known.reporters) == 1:
+            if waited_s > REPORTS_S:
+                known.set_reporters((), clock)
+            return
+
+        # A paused broker is dropped too, and rejoins when it resumes. So its time to rejoin runs only while it lives.
+        if is_late:
             replicating.since = clock
-        elif not is_single and waited_s >= allowed_s and known.session.heartbeat_at > replicating.since:
+            return
+
+        # UNPROVEN means that the reports may be from before a restart, after which catching up takes longer.
+        allowed_s = REJOIN_S if replicating.status is Status.UNPROVEN else CONFIRM_S
+        has_sent_heartbeat_since = known.session.heartbeat_at > replicating.since
+        if waited_s >= allowed_s and has_sent_heartbeat_since:
             replicating.status = Status.SHOWN
 
     def _evidence_of(self, broker_id: int, clock: float) -> Evidence | None:
