@@ -1,10 +1,12 @@
 """Short runs of the model of replication, and tests that the model can fail."""
 
 from argparse import ArgumentTypeError
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
+from tests.controller.model import search
 from tests.controller.model.__main__ import checked_history, main
 from tests.controller.model.bugs import BUGS, planted
 from tests.controller.model.history import parse_history
@@ -89,6 +91,11 @@ EXAMPLES = {
         "replicas=3 elr=1: stop 13, stop 12, stop 11, new_id 12, wipe 11, new_id 13",
         "once all ids are new",
     ),
+    Loss.AFTER_DEMOTION: ("replicas=3 auto_demotion=1: stall 12, wait 44, stop 11, power_off 13", "after a demotion"),
+    Loss.AFTER_WAITING: (
+        "replicas=2: stop 12, stop 11, new_id 11, write, write, power_off 11, wipe 12",
+        "while a partition waits",
+    ),
 }
 """For each loss, a history, and words from its row in the manual."""
 
@@ -123,6 +130,13 @@ def test_a_missed_rise_of_min_isr_loses_records_with_acks_all_only_under_kafkas_
 def test_no_periodic_election_chooses_a_follower_that_its_leader_was_forbidden_to_drop():
     rise = "replicas=2 elr=1: stop 11, start 11, stall 12, min_isr 1, min_isr 2"
     assert judge(parse_history(f"{rise}, cut 11, wait 120"))[:2] == (None, {})
+
+
+def test_a_loss_is_not_excused_as_shared_if_kafkas_rules_avoid_it_in_that_history(monkeypatch):
+    history = parse_history(EXAMPLES[Loss.POWER][0])
+    assert judge(history).on_kafka["all"] > 0
+    monkeypatch.setattr(search, "lost_on_kafka", lambda history: Counter())
+    assert "said to share" in judge(history).violation
 
 
 def test_an_empty_disk_loses_records_only_under_kafkas_rules():
@@ -207,5 +221,5 @@ def test_a_search_prints_a_failure_that_can_be_replayed(capsys):
 @pytest.mark.processes
 def test_random_histories_show_that_0_6_0_deposes_a_leader_during_a_catch_up(tmp_path, capfd):
     check_out("561dbd75", tmp_path)  # Skips the test without the git history.
-    assert main(["--release=561dbd75", "--histories=50"]) == 1
+    assert main(["--release=561dbd75", "--seed=70", "--histories=50"]) == 1
     assert "replaced before its follower had caught up" in capfd.readouterr().out

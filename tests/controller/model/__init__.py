@@ -3,7 +3,9 @@
 Real clusters are too slow for rare orders of events. Here a *history* is a setup and a few steps, such as
 `replicas=2 min_isr=2: demote 12, stop 11, slow 11, start 11`, and takes milliseconds. Each history ends with healing.
 A history fails if an election breaks a rule, if the cluster does not recover, or if an acknowledged record is lost in
-a way that the manual does not list. `python -m tests.controller.model --help` has the commands.
+a way that the manual does not list. With min ISR above 1, each history with a loss is replayed under Kafka's rules, and
+fails if they keep records with acks=all that the manual says they lose too.
+`python -m tests.controller.model --help` has the commands.
 
     `history`       the setup and the steps, as values and as text
     `replica`       one replica's log, and Kafka's rules for leaders and followers

@@ -25,6 +25,7 @@ from tests.controller.model.search import judge, lost_on_kafka, random_history, 
 from tests.controller.model.world import World
 
 ROOT = Path(__file__).parents[3]
+SHOWN_MAX = 20
 
 
 def main(arguments):
@@ -96,27 +97,34 @@ def replay(history):
 
 
 def search(histories):
-    """Judge all histories, and show the first one that breaks each rule."""
+    """Judge all histories, and trace the first one that breaks each rule."""
     violations = Counter()
     losses = Counter()
+    replayed = Counter()
+    shared = Counter()
     events = Counter()
     count = 0
     for count, history in enumerate(histories, 1):
         result = judge(history)
         losses.update(result.losses.keys())
+        if result.on_kafka is not None:
+            replayed.update(result.losses.keys())
+            shared.update((loss, acks) for loss, acks in result.losses if result.on_kafka[acks])
         events.update(result.events)
         if violation := result.violation:
             if violation not in violations:
                 print(f"History {count} fails. Shortened from {len(history.steps)} steps:")
                 replay(shorten(history, lambda other, wanted=violation: other.violation == wanted))
+            elif violations[violation] < SHOWN_MAX:
+                print(f"History {count} fails likewise: --replay '{history}'", flush=True)
             violations[violation] += 1
         if count % 10_000 == 0:
             print(f"{count} histories so far, {violations.total()} failed", flush=True)
-    print("Histories with a loss that the manual lists:\n  acks=1  acks=all  Kafka too")
+    print("Histories with a loss that the manual lists: all / with min ISR above 1 / of those, on Kafka too")
+    print(f"{'acks=1':>18}{'acks=all':>18}")
     for loss in Loss:
-        print(
-            f"{losses[loss, '1']:8}  {losses[loss, 'all']:8}  {'yes' if loss.is_shared else 'no':9}  {loss.description}"
-        )
+        cells = [f"{losses[key]}/{replayed[key]}/{shared[key]}" for key in ((loss, "1"), (loss, "all"))]
+        print(f"{cells[0]:>18}{cells[1]:>18}  {loss.description}")
     print("Covered:")
     for name, number in events.items():
         print(f"{number:8}  {name}")

@@ -55,6 +55,10 @@ class History(NamedTuple):
     setup: Setup
     steps: tuple[Step, ...]
 
+    @property
+    def lowest_min_isr(self):
+        return min([self.setup.min_isr, *(step.number for step in self.steps if step.name == "min_isr")])
+
     def __str__(self):
         given = [(name, value) for name, value in self.setup._asdict().items() if value != Setup._field_defaults[name]]
         settings = " ".join(

@@ -26,11 +26,13 @@ class KafkaController:
         self.epochs = {}
         self.active = {}
         self.directories = {}
-        self.heartbeat_at = {}
+        self.shutdown_offsets = {}
+        """For each broker in a controlled shutdown, the offset that the active ones must apply before it may stop."""
         self.fail_over()
 
     def fail_over(self):
-        self.heartbeat_at = dict.fromkeys(self.active, self.world.now)
+        self.heartbeat_at = dict.fromkeys([*self.active, *self.shutdown_offsets], self.world.now)
+        self.applied_offsets = dict.fromkeys(self.active, -1)
         self.balanced_at = self.world.now
 
     def note_fetch(self, broker_id):
@@ -41,8 +43,8 @@ class KafkaController:
 
     def end_tick(self):
         now = self.world.now
-        for broker_id, heartbeat_at in list(self.heartbeat_at.items()):
-            if now - heartbeat_at > SESSION_S:
+        for _, broker_id in sorted((at, broker_id) for broker_id, at in self.heartbeat_at.items()):
+            if not self._has_session(broker_id):
                 self.do(c.FenceBroker(broker_id))
         if now - self.balanced_at >= PREFERRED_INTERVAL_S:
             self.balanced_at = now
@@ -68,10 +70,10 @@ class KafkaController:
             case c.AssignDirectories():
                 for directory, _, number in command.assigned:
                     self._assign(command, directory, self.rows[number])
-            case c.FenceBroker() | c.HeartbeatBroker(shutdown=True):
-                self.active.pop(command.id, None)
-                self.heartbeat_at.pop(command.id, None)
-                self._remove(command.id, self.rows)
+            case c.FenceBroker():
+                self._fence(command.id)
+            case c.HeartbeatBroker(shutdown=True):
+                self._shut_down(command.id)
             case c.HeartbeatBroker():
                 self._heartbeat(command)
             case c.CreateTopic():
@@ -89,11 +91,29 @@ class KafkaController:
                 self._change(row, row.isr, may_be_unclean=True)
         return {}
 
+    def _has_session(self, broker_id):
+        return broker_id in self.heartbeat_at and self.world.now - self.heartbeat_at[broker_id] <= SESSION_S
+
+    def _fence(self, broker_id, crashed=None):
+        self.active.pop(broker_id, None)
+        self.heartbeat_at.pop(broker_id, None)
+        self.shutdown_offsets.pop(broker_id, None)
+        self._remove(broker_id, self.rows, crashed)
+
+    def _shut_down(self, broker_id):
+        self.heartbeat_at[broker_id] = self.world.now
+        if any(row.leader == broker_id for row in self.rows):
+            del self.active[broker_id]
+            self._remove(broker_id, self.rows)
+            self.shutdown_offsets[broker_id] = self.offset + 1
+        elif all(self.applied_offsets[one] >= self.shutdown_offsets.get(broker_id, -1) for one in self.active):
+            self._fence(broker_id)
+
     def _register(self, command):
-        if command.id in self.heartbeat_at:
+        if self._has_session(command.id):
             return None
         is_clean = command.previous_epoch == self.epochs.get(command.id)
-        self._remove(command.id, self.rows, crashed=None if is_clean else command.id)
+        self._fence(command.id, crashed=None if is_clean else command.id)
         self.epochs[command.id] = self.offset
         self.directories[command.id] = command.log_dirs
         return {"epoch": self.offset}
@@ -101,6 +121,7 @@ class KafkaController:
     def _heartbeat(self, command):
         broker_id = command.id
         self.heartbeat_at[broker_id] = self.world.now
+        self.applied_offsets[broker_id] = command.at
         self.directories[broker_id] = tuple(one for one in self.directories[broker_id] if one not in command.offline)
         self._remove(broker_id, [row for row in self.rows if row.directory_on(broker_id) in command.offline])
         if broker_id not in self.active and command.at >= command.epoch:

@@ -32,6 +32,8 @@ class Loss(Enum):
     LOST_DISKS = True, "the replicas that were last in sync lost their records, so the operator elected another"
     ALL_IDS_NEW = True, "all replicas have new ids, and the last one in sync lost records"
     ALL_IDS_NEW_BESIDE_INTACT = False, "all replicas have new ids, and an intact eligible one was passed over"
+    AFTER_DEMOTION = False, "a demotion had changed which replicas a later fault hit"
+    AFTER_WAITING = False, "a further fault came while a replica with a new id was not elected"
 
     def __init__(self, is_shared, description):
         self.is_shared = is_shared

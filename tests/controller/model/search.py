@@ -7,7 +7,7 @@ from typing import NamedTuple
 from tests.controller.model.broker import FAULTS
 from tests.controller.model.history import History, Setup, Step, ViolationError, parse_steps
 from tests.controller.model.kafka_rules import KafkaController
-from tests.controller.model.losses import find_losses
+from tests.controller.model.losses import Loss, find_losses
 from tests.controller.model.world import World
 
 
@@ -17,13 +17,16 @@ class Result(NamedTuple):
     """The number of lost records, by `Loss` and acks."""
     events: Counter
     """What the history has covered."""
+    on_kafka: Counter | None = None
+    """The number of records that Kafka's rules lose, by acks, if the history was replayed under them."""
 
 
 def judge(history, trace=None):
-    """Run a history on YAKt's controller."""
+    """Run a history on YAKt's controller. One that loses records in spite of its min ISR also runs on Kafka's."""
     world = World(history.setup, trace=trace)
     losses = Counter()
     events = Counter(steps=len(history.steps))
+    on_kafka = None
     try:
         world.run(history.steps)
         for ledger, referee in zip(world.ledgers, world.referees, strict=True):
@@ -31,6 +34,10 @@ def judge(history, trace=None):
             events["records"] += len(ledger.appended)
             events["elections"] += len(referee.elections)
             events["partitions with new ids that needed the operator"] += referee.needed_operator
+        if losses and history.lowest_min_isr >= 2:
+            on_kafka = lost_on_kafka(history)
+            if not on_kafka["all"]:
+                _reassign_unshared(losses, history, world)
     except ViolationError as violation:
         return Result(str(violation), losses, events)
     except Exception as error:
@@ -38,14 +45,43 @@ def judge(history, trace=None):
         raise
     signs = {name for metadata in world.versions for names in metadata.signs.values() for name in names}
     events.update(f"histories with the sign {name}" for name in signs)
-    return Result(None, losses, events)
+    return Result(None, losses, events, on_kafka)
+
+
+def _reassign_unshared(losses, history, world):
+    """Kafka's rules keep all records with acks=all, so no loss of those may be excused as one that Kafka shares."""
+    unshared = [loss for loss, acks in losses if acks == "all" and loss.is_shared]
+    if not unshared:
+        return
+
+    if any(referee.has_barred_replica for referee in world.referees):
+        cause = Loss.AFTER_WAITING
+    elif _is_safe_without_demotions(history):
+        cause = Loss.AFTER_DEMOTION
+    else:
+        raise ViolationError("Kafka's rules avoid a loss with acks=all that they are said to share")
+
+    for loss in unshared:
+        losses[cause, "all"] += losses.pop((loss, "all"))
+
+
+def _is_safe_without_demotions(history):
+    """A demotion's step becomes a promotion, which does nothing, so that the same records are written."""
+    steps = [step._replace(name="promote") if step.name.startswith("demote") else step for step in history.steps]
+    world = World(history.setup._replace(auto_demotion=0))
+    world.run(steps)
+    return not _count_lost(world)["all"]
+
+
+def _count_lost(world):
+    return Counter(promise.acks for ledger in world.ledgers for promise, _ in ledger.broken_promises())
 
 
 def lost_on_kafka(history, trace=None):
     """Replay a history under Kafka's rules. Returns the number of lost records by acks."""
     world = World(history.setup, KafkaController, trace)
     world.run(history.steps)
-    return Counter(promise.acks for ledger in world.ledgers for promise, _ in ledger.broken_promises())
+    return _count_lost(world)
 
 
 # --- random histories
