@@ -22,7 +22,7 @@ def fenced(node: Node) -> dict[int, bool]:
 
 
 def hold_flushes(cluster: Cluster) -> None:
-    """At all nodes: a leader whose disk alone is slow gives way."""
+    """At all nodes: a leader whose disk alone is slow steps down."""
     for node in cluster.up():
         node.holds_flushes = True
 

@@ -456,7 +456,7 @@ class RaftCore:
 
         # A leader decides nothing during a sync, so it resigns if its disk alone keeps the quorum waiting.
         awaits_sync = quorum.pace.sync_since != NEVER
-        if awaits_sync and slow_disk.give_way_if_due(quorum, effects, leader):
+        if awaits_sync and slow_disk.step_down_if_due(quorum, effects, leader):
             return
 
         parked_fetches.on_timer(quorum, effects, leader)

@@ -162,7 +162,7 @@ class Quorum:
     leadership."""
     led_epoch: Epoch | None = None
     """The last epoch that this node has led, whose end it may announce to the brokers (`fetch.for_asker`)."""
-    gave_way_in: Epoch | None = None
+    stepped_down_in: Epoch | None = None
     """The last epoch in which this node resigned because its disk was slow."""
     is_shutting_down: bool = False
     lacks_room: bool = False
@@ -238,7 +238,7 @@ class Quorum:
 
     def disk_hangs(self, now: Instant) -> bool:
         """Whether a sync has been running for much longer than it should, or has made this node resign."""
-        if self.gave_way_in == self.epoch:
+        if self.stepped_down_in == self.epoch:
             return self.pace.sync_since <= now
         return now - self.pace.sync_since >= self.config.check_quorum_timeout + self.pace.slack
 

@@ -1,7 +1,7 @@
 """What a replica does about its own disk, if that is slow or hangs. These rules are YAKt's own.
 
 A leader decides nothing while it waits for a sync, so its disk sets the pace of the whole quorum. The leader **steps
-down** (`give_way_if_due`) if the others could do better without it. A node whose disk hangs also **sits out**
+down** (`step_down_if_due`) if the others could do better without it. A node whose disk hangs also **sits out**
 elections: storing a vote would block it altogether, and it could not even say what is wrong.
 """
 
@@ -35,7 +35,7 @@ def on_blocked(quorum: Quorum, effects: Effects, seconds: float) -> None:
         role.deadline = Instant(min(role.deadline + more, latest))
 
 
-def give_way_if_due(quorum: Quorum, effects: Effects, leader: Leader) -> bool:
+def step_down_if_due(quorum: Quorum, effects: Effects, leader: Leader) -> bool:
     """Resign if this leader's sync takes too long, and a majority of the voters has been waiting for it.
 
     Returns whether the leader has resigned. If all disks are equally slow, the others finish their syncs at about the
@@ -56,6 +56,6 @@ def give_way_if_due(quorum: Quorum, effects: Effects, leader: Leader) -> bool:
     leader.others_wait_since = max(min(leader.others_wait_since, now), pace.sync_since)
     if now - pace.sync_since < limit or now - leader.others_wait_since < config.fetch_timeout / 2:
         return False
-    quorum.gave_way_in = quorum.epoch
+    quorum.stepped_down_in = quorum.epoch
     transitions.become_resigned(quorum, effects)
     return True

@@ -67,7 +67,7 @@ class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
     damaged_snapshot: OffsetAndEpoch | None = None  # a corrupt snapshot from the leader of this epoch
     disk_hangs: bool = False
     lacks_room: bool = False
-    gave_way_in: Epoch | None = None  # the last epoch in which this node resigned because its disk was slow
+    stepped_down_in: Epoch | None = None  # the last epoch in which this node resigned because its disk was slow
 
 
 class LogProgress(msgspec.Struct, frozen=True, kw_only=True):
@@ -164,7 +164,7 @@ def _verdicts(quorum: Quorum, now: Instant) -> Verdicts:
         damaged_snapshot=damaged.snapshot_id if damaged is not None and damaged.epoch == quorum.epoch else None,
         disk_hangs=quorum.disk_hangs(now),
         lacks_room=quorum.lacks_room,
-        gave_way_in=quorum.gave_way_in,
+        stepped_down_in=quorum.stepped_down_in,
     )
 
 

@@ -4,7 +4,7 @@ A log is clean below its `clean_offset`, where each key occurs at most once, and
 compaction finds the last offset of each key in a part of the dirty section, and then removes all earlier records with
 those keys. Offsets never change, so gaps appear, both between batches and within them.
 
-- A round ends at the last stable offset at the latest, so that no record gives way to one that may yet be aborted or
+- A round ends at the last stable offset at the latest, so that no record is replaced by one that may yet be aborted or
   truncated. Aborted records are removed, and replace nothing.
 - A tombstone survives its first round, which writes a delete horizon into its batch (KIP-534). The first round after
   that time removes it. The same goes for a transaction's marker, once no batch of the transaction is left.

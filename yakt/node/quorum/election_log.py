@@ -35,7 +35,7 @@ class ElectionLog:
             return "it is being stopped"
         if not core.is_voter:
             return "it is no longer a voter"
-        if core.statistics(self._driver.environment.now()).verdicts.gave_way_in == core.epoch:
+        if core.statistics(self._driver.environment.now()).verdicts.stepped_down_in == core.epoch:
             return "a sync of its disk took too long"
         if before.transfer is not None and after.preferred_successors[:1] == (before.transfer.to,):
             handovers = self._driver.loader.image.handovers.get(0)

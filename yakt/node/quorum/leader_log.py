@@ -26,7 +26,7 @@ class LeaderLog:
         self._lost_at: float | None = None
         self._is_loss_logged = False
         self._is_observer_logged = False
-        self._gave_way_in: Epoch | None = None
+        self._stepped_down_in: Epoch | None = None
         self._troubles: list[Reason] = []
 
     async def run(self) -> None:
@@ -37,15 +37,16 @@ class LeaderLog:
 
     def check(self, now: float) -> None:
         """Log what has changed."""
-        troubles, gave_way_in = self._explainer.troubles(), self._explainer.statistics().verdicts.gave_way_in
+        troubles = self._explainer.troubles()
+        stepped_down_in = self._explainer.statistics().verdicts.stepped_down_in
         if self._driver.loader.active is not None:
             troubles += degraded_reasons(self._driver.loader.image)
         for trouble in troubles:
             if trouble not in self._troubles:
                 _warn(trouble)
-        if gave_way_in != self._gave_way_in:
-            logger.warning("this node resigned, because a sync of its disk took too long", epoch=gave_way_in)
-        self._troubles, self._gave_way_in = troubles, gave_way_in
+        if stepped_down_in != self._stepped_down_in:
+            logger.warning("this node resigned, because a sync of its disk took too long", epoch=stepped_down_in)
+        self._troubles, self._stepped_down_in = troubles, stepped_down_in
         leader_id = self._driver.leader_id
         if leader_id is not None:
             leader = (leader_id, self._driver.core.epoch)
