@@ -565,7 +565,10 @@ def _reveal_missing_commits(quorum: Quorum, request: FetchRequest, mismatch: Mis
     common_end = quorum.log.end_of_epoch(request.last_fetched_epoch)
     lacks_committed = common_end.offset < (request.high_watermark or 0)
     if lacks_committed and isinstance(mismatch, NeedsSnapshot):
-        return Diverges(common_end)
+        # At the log start, `end_of_epoch` may give the snapshot's later epoch. For an epoch after its own last one, the
+        # node would find nothing to truncate, and so nothing to refuse.
+        epoch = min(common_end.epoch, request.last_fetched_epoch)
+        return Diverges(OffsetAndEpoch(epoch, common_end.offset))
     return mismatch
 
 
