@@ -168,7 +168,7 @@ class Connection:
 
     def offers(self, api: Api) -> bool:
         """Whether both sides know a version of this API."""
-        return api.key in self._versions
+        return self._versions.get(api.key, -1) >= api.min_version
 
     def version_of(self, api: Api) -> int:
         """The version in which an API that is offered is sent."""

@@ -4,7 +4,7 @@ As in Kafka, a leader drops followers that cannot fetch from it only after `shri
 """
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from math import inf
 from types import SimpleNamespace
 
@@ -12,8 +12,10 @@ import trio
 from msgspec.structs import replace
 
 from tests.ops.brokers.descriptions import NOW_MS, described, quorum
+from tests.ops.brokers.tails import Tail
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import list_offsets, replicas, topics
+from yakt.metadata.features import ELR_VERSION
 from yakt.ops.brokers.description import REPLICA_LAG, Doubt
 from yakt.ops.brokers.liveness import Liveness
 from yakt.ops.roll import rolling
@@ -36,6 +38,7 @@ class Partition:
     first_epoch: int = 0
     start: int = 0
     end: int = 100
+    tail: Tail = field(default_factory=Tail)
 
 
 class ModelBrokers:
@@ -51,6 +54,7 @@ class ModelBrokers:
         self.shrink_s, self.catch_up_s, self.election_error = 45, 0, 0
         self.voters, self.lag_ms, self.minimums, self.uncommitted_until = (1,), {}, {}, {}
         self.port_refused, self.silent = trio.Event(), {}
+        self.eligible = {}
 
         async def run_commands(restarts, *_):
             for server in restarts.watchers:
@@ -123,6 +127,7 @@ class ModelBrokers:
 
     def _elect(self, partition, leader):
         if leader != partition.leader:
+            partition.tail.elect(leader)
             partition.leader, partition.led_since, partition.epoch = leader, trio.current_time(), partition.epoch + 1
 
     def _advance(self):
@@ -148,6 +153,7 @@ class ModelBrokers:
             count=self.count,
             fenced=self._down(),
             minimums=self.minimums,
+            eligible=self.eligible,
             quorum=self._quorum(),
             doubts=[*self.doubts] if self._quorum() else [Doubt("no active controller")],
             replication_configs={one: {REPLICA_LAG: str(ms)} for one, ms in self.lag_ms.items()},
@@ -156,7 +162,8 @@ class ModelBrokers:
             replicas.MetadataResponsePartition(0, n, one.leader, one.epoch, one.replicas, one.isr, self._offline(one))
             for n, one in enumerate(self.partitions)
         )
-        return replace(found, topics=[replace(found.topics[0], partitions=partitions)])
+        features = {**found.features, ELR_VERSION: 1} if self.eligible else found.features
+        return replace(found, features=features, topics=[replace(found.topics[0], partitions=partitions)])
 
     async def probe(self):
         return Liveness(None, None, self._quorum(), None, {*range(11, 11 + self.count)} - self._down(), self.silent)
@@ -179,6 +186,8 @@ class ModelBrokers:
         for asked in request.topics[0].partitions:
             one = self.partitions[asked.partition_index]
             position = (one.end, one.epoch) if asked.timestamp == list_offsets.LATEST else (one.start, one.first_epoch)
+            if asked.timestamp == list_offsets.LATEST:
+                position = (one.end + one.tail.end_at(None if request.replica_id == -1 else broker), one.epoch)
             is_slow = trio.current_time() < self.uncommitted_until.get(broker, 0)
             if request.replica_id == -1 and (is_slow or self.faults.get(broker) == "cannot lead"):
                 position = (one.end - 1, one.epoch)  # the high watermark

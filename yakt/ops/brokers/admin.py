@@ -24,11 +24,11 @@ from yakt.kafka import apis
 from yakt.kafka.apis import Api
 from yakt.kafka.client import KafkaError
 from yakt.kafka.error_codes import ErrorCode
-from yakt.kafka.messages import cluster, configs, replicas, topics
+from yakt.kafka.messages import cluster, configs, list_offsets, replicas, topics
 from yakt.metadata.printable import printable
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.metadata.topic_names import METADATA_TOPIC
-from yakt.ops.brokers.broker_links import DESCRIBE_CLUSTER, METADATA, BrokerLinks
+from yakt.ops.brokers.broker_links import DESCRIBE_CLUSTER, LIST_END_OFFSETS, METADATA, BrokerLinks
 from yakt.ops.brokers.broker_links import ContactLost as ContactLost
 from yakt.ops.brokers.broker_links import Unreachable as Unreachable
 from yakt.ops.brokers.model import Broker, Replicas
@@ -43,6 +43,8 @@ records.
 """
 BROKERS_AT_ONCE = 32
 PREFERRED_ELECTION = 0
+CONSUMER_ID = -1
+"""With this replica id in ListOffsets, the latest offset is the high watermark."""
 FENCED_BROKERS_SINCE = 2
 """The first version of DescribeCluster that can list fenced brokers (KIP-1073)."""
 QUORUM_REQUEST = cluster.DescribeQuorumRequest(
@@ -323,6 +325,29 @@ class Admin:
 
         return await for_each_broker(paths, choose)
 
+    async def end_offsets(
+        self, wanted: Mapping[int, Collection[PartitionName]], *, only_committed: bool = False
+    ) -> dict[int, dict[PartitionName, int | Failure]]:
+        """Where each broker's logs of these partitions end. `only_committed` asks a leader for its high watermarks."""
+        replica_id = CONSUMER_ID if only_committed else list_offsets.DEBUGGING_REPLICA_ID
+
+        async def ask(broker_id: int) -> dict[PartitionName, int | Failure]:
+            names = wanted[broker_id]
+            unmentioned = Failure(ErrorCode.UNKNOWN_SERVER_ERROR, f"broker {broker_id} has not mentioned the partition")
+            found: dict[PartitionName, int | Failure] = dict.fromkeys(names, unmentioned)
+            for request in list_offsets_requests(names, list_offsets.LATEST, replica_id):
+                response = await self._ask_broker(broker_id, LIST_END_OFFSETS, request)
+                if isinstance(response, Failure):
+                    return dict.fromkeys(names, response)
+                for topic in response.topics:
+                    for result in topic.partitions:
+                        name = (topic.name, result.partition_index)
+                        code = result.error_code
+                        found[name] = Failure(code, f"at broker {broker_id}") if code else result.offset
+            return found
+
+        return await for_each_broker(wanted, ask)
+
     async def describe_quorum(self) -> cluster.DescribeQuorumPartitionResult | Failure | None:
         """The leader, voters and observers of the metadata quorum. None if there is none, as in ZooKeeper mode."""
         if not await self._links.offers(apis.DESCRIBE_QUORUM):
@@ -414,6 +439,18 @@ def by_topic(partitions: Iterable[PartitionName]) -> list[tuple[str, tuple[int, 
     for name, number in partitions:
         numbers[name].append(number)
     return [(name, tuple(own)) for name, own in numbers.items()]
+
+
+def list_offsets_requests(
+    names: Iterable[PartitionName], timestamp: int, replica_id: int
+) -> Iterator[list_offsets.ListOffsetsRequest]:
+    """The requests that ask one broker for an offset in each of these partitions."""
+    for chunk in chunks(list(names), PARTITIONS_MAX):
+        asked = []
+        for topic, numbers in by_topic(chunk):
+            partitions = tuple(list_offsets.ListOffsetsPartition(number, timestamp=timestamp) for number in numbers)
+            asked.append(list_offsets.ListOffsetsTopic(topic, partitions))
+        yield list_offsets.ListOffsetsRequest(replica_id, topics=tuple(asked))
 
 
 def _failure(result: Any) -> Failure:

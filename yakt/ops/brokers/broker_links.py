@@ -24,6 +24,8 @@ from yakt.net.address import Address
 
 LIST_OFFSETS = attrs.evolve(apis.LIST_OFFSETS, min_version=7, max_version=7)
 """The first version that finds the record with the highest timestamp (KIP-734)."""
+LIST_END_OFFSETS = attrs.evolve(LIST_OFFSETS, min_version=6)
+"""For the end of a log, the version of Kafka 2.8 is enough."""
 FETCH = attrs.evolve(apis.FETCH, min_version=12, max_version=12)
 """The only version that has both the names of topics and the check for a diverged log."""
 DESCRIBE_CLUSTER = attrs.evolve(apis.DESCRIBE_CLUSTER, min_version=0)
@@ -42,6 +44,7 @@ SENDABLE = (
     apis.ALTER_PARTITION_REASSIGNMENTS,
     apis.ELECT_LEADERS,
     LIST_OFFSETS,
+    LIST_END_OFFSETS,
     FETCH,
 )
 METADATA = SENDABLE[len(apis.BEFORE_LOGIN)]

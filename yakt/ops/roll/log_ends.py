@@ -14,15 +14,13 @@ import trio
 
 from yakt.ids import format_uuid
 from yakt.kafka.messages import list_offsets as wire
-from yakt.ops.brokers.admin import PARTITIONS_MAX, by_topic, chunks
+from yakt.ops.brokers.admin import CONSUMER_ID, list_offsets_requests
 from yakt.ops.brokers.broker_links import LIST_OFFSETS, BrokerLinks
 from yakt.ops.brokers.description import Description
 from yakt.ops.brokers.liveness import check_error
 from yakt.ops.brokers.model import PartitionName
 
 POLL_S = 0.5
-_CONSUMER_ID = -1
-"""With this replica id, the latest offset is the high watermark."""
 
 
 class Position(NamedTuple):
@@ -70,7 +68,7 @@ async def find_uncommitted(
     ends = await _positions(links, leader, names, wire.LATEST)
     deadline = trio.current_time() + limit_s
     while True:
-        committed = await _positions(links, leader, ends, wire.LATEST, _CONSUMER_ID)
+        committed = await _positions(links, leader, ends, wire.LATEST, CONSUMER_ID)
         ends = {name: ends[name] for name, mark in committed.items() if mark.offset < ends[name].offset}
         if not ends or trio.current_time() >= deadline:
             return sorted(ends)
@@ -95,12 +93,7 @@ async def _positions(
     replica_id: int = wire.DEBUGGING_REPLICA_ID,
 ) -> dict[PartitionName, Position]:
     found = {}
-    for chunk in chunks(list(names), PARTITIONS_MAX):
-        asked = tuple(
-            wire.ListOffsetsTopic(topic, tuple(wire.ListOffsetsPartition(one, -1, timestamp) for one in numbers))
-            for topic, numbers in by_topic(chunk)
-        )
-        request = wire.ListOffsetsRequest(replica_id, topics=asked)
+    for request in list_offsets_requests(names, timestamp, replica_id):
         response: wire.ListOffsetsResponse = await links.ask_broker(broker_id, LIST_OFFSETS, request)
         for topic in response.topics:
             for one in topic.partitions:

@@ -32,6 +32,7 @@ from yakt.ops.brokers.model import PartitionName, some_partitions
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.follow.quorum_rows import SILENT_MS
 from yakt.ops.roll.damage import advice_for_disks
+from yakt.ops.roll.handovers import Handovers
 from yakt.ops.roll.log_ends import find_losses, find_uncommitted, read_log_ends
 from yakt.ops.roll.report import Report
 from yakt.ops.roll.restart_command import check_commands, words_for
@@ -79,6 +80,8 @@ class Roll:
     """The servers as they were at the start, or before their restart."""
     _harm_since: dict[str, float] = attrs.field(init=False, factory=dict)
     """When each kind of harm began. Damage ends with a check that finds none, and a failure with a whole watch."""
+    _handovers: Handovers = attrs.field(init=False)
+    """Each wait has its own, because how fast a follower copied before a restart says nothing afterwards."""
 
     async def run(self) -> None:
         """Restart all selected servers, and remove the file."""
@@ -129,6 +132,7 @@ class Roll:
 
         Every attempt has time limits of its own.
         """
+        self._handovers = Handovers(Admin(self._prober.links), self._report)
         deadline, pause_s = inf, POLL_MIN_S
         while True:
             cpu_before_s = time.process_time()
@@ -191,6 +195,7 @@ class Roll:
         servers = check.next_round(self._pending, self._file.having("started"))
         if not servers:
             raise _NotYetError(check.why_unsafe(self._pending))
+        _require_no(await self._handovers.why_wait_for_leaders(check, [server.id for server in servers]))
         quorum = check.description.quorum
         assert quorum is not None
         commands = {server: words_for(self._command, server) for server in servers}
@@ -302,6 +307,7 @@ class Roll:
             await self._see_fetches(check.description.quorum, voters)
         for one in ids:
             await self._require_records(check, one)
+        _require_no(await self._handovers.why_wait_for_followers(check, ids))
         return check
 
     # --- damage
@@ -376,7 +382,10 @@ class Roll:
         controller, and a leader that is elected again gives its followers the whole time once more.
         """
         check = await self._see_canaries()
-        if sum([(await self._elect(check, one))[0] for one in self._broker_canaries]):
+        # A canary that has lost leaderships since its election may have left its ISRs and joined them again.
+        to_elect = [one for one in self._broker_canaries if check.to_lead(one)]
+        _require_no(await self._handovers.why_wait_for_followers(check, to_elect))
+        if sum([(await self._elect(check, one))[0] for one in to_elect]):
             check = await self._see_canaries()
         led = check.replication.followed(self._broker_canaries)
         voters = self._voter_canaries

@@ -10,10 +10,14 @@ from typing import Literal, NamedTuple, TypeAlias
 from msgspec.structs import asdict, replace
 
 from yakt.errors import YaktError
+from yakt.image.min_isr import Minimums
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
 from yakt.metadata.reasons import ReasonCode
+from yakt.metadata.records import NO_LEADER
+from yakt.metadata.rows import PartitionRow
 from yakt.net.address import Address
 from yakt.ops.brokers.description import REPLICA_LAG, DescribedCluster, Description
+from yakt.ops.brokers.model import PartitionName
 from yakt.ops.roll.damage import Replication
 from yakt.queries import what_if
 from yakt.queries.in_words import numbers
@@ -204,6 +208,20 @@ class Check:
             for row in self._cluster.image.partitions.of_broker(broker_id)
             if row.replicas[0] == broker_id != row.leader and broker_id in row.isr
         )
+
+    def online_partitions_of(self, broker_id: int) -> list[PartitionRow]:
+        """The partitions that have a leader, and a replica on this broker."""
+        return [row for row in self._cluster.image.partitions.of_broker(broker_id) if row.leader != NO_LEADER]
+
+    def has_spare_replica(self, name: PartitionName) -> bool:
+        """Whether a partition's ISR can lose a member without falling under min ISR."""
+        return name in self._with_spare_replica
+
+    @cached_property
+    def _with_spare_replica(self) -> set[PartitionName]:
+        minimums = Minimums(self._cluster.image, self._cluster.settings.min_insync_replicas)
+        rows = (row for broker_id in self.description.brokers for row in self.online_partitions_of(broker_id))
+        return {(row.topic, row.partition) for row in rows if len(row.isr) > minimums.of(row)}
 
     # --- choosing
 

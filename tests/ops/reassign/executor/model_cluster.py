@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 import trio
 
+from tests.ops.brokers.tails import Tail
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages.cluster import DescribeQuorumPartitionResult, DescribeQuorumReplicaState
 from yakt.ops.brokers.admin import (
@@ -165,6 +166,7 @@ class ModelCluster:
     def __post_init__(self):
         self.registered = set(self.live)
         self.demoted = set()
+        self.tails: dict[tuple, Tail] = {}
         self.with_one_volume = set()
         """The brokers whose directories all share their space."""
         self.cordoned, self.refusals, self.voters = set(), {}, [100]
@@ -219,6 +221,8 @@ class ModelCluster:
         self._store((topic, number), partition.replicas)
         if partition.leader not in partition.isr or partition.leader not in self.live:
             partition.leader = next((one for one in partition.isr if one in self.live), -1)
+        if tail := self.tails.get((topic, number)):
+            tail.elect(partition.leader)
         self._show(self._shown_topics[topic].partitions, number, _state(partition))
 
     def kill(self, broker):
@@ -358,6 +362,16 @@ class ModelCluster:
         for broker, own in paths.items():
             self.preferred_disks.update({(broker, name): self.disks[broker][path] for name, path in own.items()})
         return {}
+
+    async def end_offsets(self, wanted, *, only_committed=False):
+        def end(broker, name):
+            if failure := self.refusals.get(("offsets", broker)) if broker in self.live else DOWN:
+                return failure
+            return self.tails[name].end_at(None if only_committed else broker) if name in self.tails else 0
+
+        if wanted:
+            await self._request()
+        return {broker: {name: end(broker, name) for name in names} for broker, names in wanted.items()}
 
     async def describe_quorum(self):
         await self._request()

@@ -15,6 +15,7 @@ The pure modules:
 
 The modules that use Trio:
 - `applying` and `cancelling` run the rounds, at the pace of `rounds`.
+- `handovers` holds back the changes of leaders that would delete records.
 - `outcome` checks at the end whether the goals were reached.
 - `throttler` records and sends what the ledger decides.
 - `report` prints.

@@ -15,6 +15,7 @@ from yakt.ops.reassign.executor import refusals
 from yakt.ops.reassign.executor.cancellation import undoing
 from yakt.ops.reassign.executor.cancelling import cancel_moves
 from yakt.ops.reassign.executor.disks import MORE_SPACE, Disks
+from yakt.ops.reassign.executor.handovers import Handovers
 from yakt.ops.reassign.executor.meter import LogDirs, Meter, partitions_to_measure
 from yakt.ops.reassign.executor.outcome import check_goals, replica_counts
 from yakt.ops.reassign.executor.report import Report
@@ -54,6 +55,7 @@ class Application:
         self._disks = Disks(self._meter, max_disk_use or file.plan.max_disk_use or MAX_DISK_USE)
         self._stalls = Stalls(self._meter, self._disks, rate)
         self._throttler = Throttler(admin, file, rate)
+        self._handovers = Handovers(admin, report)
         self._observed_at = 0.0
 
     async def run(self) -> int:
@@ -67,7 +69,8 @@ class Application:
             raise
         remaining_throttles = await self._throttler.remove_all()
         self._report.rows([*remaining_throttles, *self._throttler.warnings()])
-        is_reached = await check_goals(self._admin, self._file.plan, self._report) and not schedule.failed_elections
+        are_goals_met = await check_goals(self._admin, self._file.plan, self._report, self._handovers)
+        is_reached = are_goals_met and not schedule.failed_elections
         self._report.end({"done": schedule.done, "skipped": schedule.skipped, "remaining": schedule.remaining})
         return DONE if is_reached and not schedule.skipped and not remaining_throttles else TROUBLE
 
@@ -98,6 +101,7 @@ class Application:
         if named := refusals.named_replicas(unstarted):
             self._report.warnings(refusals.check_directories(unstarted, await admin.describe_log_dirs(named)))
         await self._check_space(moving, waiting, seen)
+        await self._handovers.begin(moving + waiting, seen)
         if self._throttler.ledger.rate is not None and any(map(new_brokers, moving + waiting)):
             lists = await admin.describe_configs(map(Resource.topic, (await admin.metadata()).topics), LIST_KEYS)
             self._report.warnings(self._stalls.note_lists(lists, self._file.throttles.lists))
@@ -155,15 +159,15 @@ class Application:
             self._report.rows(schedule.take_rows())
             if schedule.is_finished:
                 return
+            await self._put_off_unsafe_moves(schedule, step, seen)
             await self._throttler.look_for_erased(schedule.running.values(), seen.metadata.brokers)
             await self._throttler.throttle_only(schedule.running.values(), seen.metadata.brokers)
             await self._measure([*schedule.running.values(), *step.without_disk], seen)
             for stall in self._stalls.find(step.copying, seen, trio.current_time()):
                 schedule.explain(*stall)
-            await self._protect_disks(schedule, step.copying, seen)
+            await self._cancel_harmful(schedule, step.copying, seen)
             await self._start(schedule, await self._choose_disks(schedule, step, seen), seen)
-            # The next round sees whether the other elections have worked.
-            schedule.accept_leaders(not_needed(await self._admin.elect_preferred(map(name_of, step.elect))))
+            await self._elect(schedule, step.elect, seen)
             with contextlib.suppress(RefusedError):  # A topic outside the plan must not stop the run.
                 await self._stalls.others.measure(self._admin, step.copying, seen)
             self._report.rows(schedule.take_rows())
@@ -172,9 +176,28 @@ class Application:
             await trio.sleep(pause)
             seen = await self._observe(schedule.topics())
 
-    async def _protect_disks(self, schedule: Schedule, copying: Sequence[Entry], seen: Observation) -> None:
-        """Cancel the copies to disks that have failed or would become too full."""
-        if not (reasons := self._disks.endangered(copying, seen)):
+    async def _put_off_unsafe_moves(self, schedule: Schedule, step: Step, seen: Observation) -> None:
+        """Take the moves that would delete records out of `step.start`, before they get a throttle."""
+        reasons = await self._handovers.check_moves(step.start, seen)
+        for entry in step.start:
+            if reason := reasons.get(name_of(entry)):
+                schedule.put_off(entry, reason)
+        step.start = [entry for entry in step.start if name_of(entry) not in reasons]
+
+    async def _elect(self, schedule: Schedule, entries: Sequence[Entry], seen: Observation) -> None:
+        """Elect the preferred leaders that have caught up."""
+        partitions = {name_of(entry): seen.partition(entry) for entry in entries}
+        reasons = await self._handovers.check_elections(partitions)
+        for entry in entries:
+            schedule.explain(entry, reasons.get(name_of(entry)))
+        failures = await self._admin.elect_preferred(name for name in partitions if name not in reasons)
+        # The next round sees whether the other elections have worked.
+        schedule.accept_leaders(not_needed(failures))
+
+    async def _cancel_harmful(self, schedule: Schedule, copying: Sequence[Entry], seen: Observation) -> None:
+        """Cancel copies to disks that have failed or would become too full, and moves that would delete records."""
+        reasons = await self._handovers.find_endangered(copying, seen) | self._disks.endangered(copying, seen)
+        if not reasons:
             return
         result = await cancel_moves(self._admin, list(reasons), ())
         for entry, reason in reasons.items():

@@ -8,6 +8,7 @@ import trio
 from yakt.metadata.answers import Pairs, Row
 from yakt.ops.brokers.admin import Admin, Failure, Metadata, PartitionName, PartitionState, not_needed
 from yakt.ops.brokers.model import some_partitions, undescribed
+from yakt.ops.reassign.executor.handovers import Handovers
 from yakt.ops.reassign.executor.refusals import misplaced_replicas, named_replicas
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.executor.rounds import ROUND_S
@@ -15,9 +16,13 @@ from yakt.ops.reassign.executor.schedule import SETTLE_S
 from yakt.ops.reassign.model import Plan
 
 
-async def check_goals(admin: Admin, plan: Plan, report: Report) -> bool:
+async def check_goals(admin: Admin, plan: Plan, report: Report, handovers: Handovers) -> bool:
     """Print a row for each drained or demoted broker. Returns whether all goals were reached."""
-    results = [await check(admin, plan, report) for check in (_check_directories, _check_demoted, _check_drained)]
+    results = [
+        await _check_directories(admin, plan, report),
+        await _check_demoted(admin, plan, report, handovers),
+        await _check_drained(admin, plan, report),
+    ]
     return all(results)
 
 
@@ -35,7 +40,7 @@ async def _check_directories(admin: Admin, plan: Plan, report: Report) -> bool:
     return not faults
 
 
-async def _check_demoted(admin: Admin, plan: Plan, report: Report) -> bool:
+async def _check_demoted(admin: Admin, plan: Plan, report: Report, handovers: Handovers) -> bool:
     """Elect the preferred leader wherever a demoted broker leads in its place, and count what is left.
 
     The controller declines that election if it has demoted the preferred leader itself. It gives the same answer if the
@@ -45,19 +50,23 @@ async def _check_demoted(admin: Admin, plan: Plan, report: Report) -> bool:
         return True
     deadline = trio.current_time() + SETTLE_S
     declined: set[PartitionName] = set()
+    held: dict[PartitionName, str] = {}
     while True:
         led = _led_by_demoted(plan, await admin.metadata())
         successors = {name: set(one.isr).difference(plan.demote) for name, one in led.items()}
         electable = [name for name, one in led.items() if one.replicas[0] in successors[name]]
         if not electable or trio.current_time() >= deadline:
             break
-        declined = not_needed(await admin.elect_preferred(electable))
+        held = await handovers.check_elections({name: led[name] for name in electable})
+        declined = not_needed(await admin.elect_preferred(name for name in electable if name not in held))
         await trio.sleep(ROUND_S)
     also_demoted = {led[name].replicas[0] for name in declined.intersection(electable)}
     successors = {name: others - also_demoted for name, others in successors.items()}
     for broker in plan.demote:
         own = sorted(name for name, one in led.items() if one.leader == broker)
-        if avoidable := [name for name in own if successors[name]]:
+        if behind := [name for name in own if name in held]:
+            message = f"still leads {some_partitions(behind)}, where the next leader has not caught up: run apply again"
+        elif avoidable := [name for name in own if successors[name]]:
             message = f"still leads {some_partitions(avoidable)}, which another replica could lead: create another plan"
             if also_demoted:
                 message += f" with --demote {','.join(map(str, sorted({*plan.demote, *also_demoted})))}"

@@ -175,6 +175,12 @@ class Schedule:
         """Stop waiting for the preferred leaders of partitions that the controller says need no election."""
         self._accepted.update(names)
 
+    def put_off(self, entry: Entry, reason: str) -> None:
+        """Do not start a move that `step` has just chosen. The next round offers its place to the others first."""
+        del self.running[name_of(entry)]
+        self._watched.append(entry)
+        self.explain(entry, reason)
+
     def skip(self, entry: Entry, reason: str) -> None:
         """Give up an entry that is running or was just observed."""
         self.running.pop(name_of(entry), None)

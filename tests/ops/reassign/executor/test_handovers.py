@@ -1,0 +1,95 @@
+"""`apply` gives no leadership to a replica that still lacks records that were written with acks=1."""
+
+import pytest
+import trio
+
+from tests.ops.brokers.tails import Tail
+from tests.ops.reassign.executor.model_cluster import DOWN, apply, apply_for, later
+from yakt.ops.brokers.admin import Resource
+
+LOGS = ("logs", 0)
+
+
+@pytest.mark.parametrize("target", [[2, 1], [2], [2, 3]])
+async def test_an_election_and_the_removal_of_the_leader_wait_for_the_follower(kafka, path, target):
+    kafka.create("logs", [1, 2])
+    tail = kafka.tails[LOGS] = Tail(2, backlog=3000, copy_rate=100)
+    kafka.plan(path, {LOGS: target})
+    run = await apply(kafka, path)
+    assert (run.status, kafka.topics["logs"][0].leader, tail.lost, len(run.of("waiting"))) == (0, 2, 0, 1)
+
+
+async def test_a_demoted_broker_keeps_a_partition_until_the_preferred_leader_has_caught_up(kafka, path):
+    kafka.create("logs", [2, 1])
+    kafka.change(*LOGS, leader=1)
+    tail = kafka.tails[LOGS] = Tail(2, backlog=2500, copy_rate=100)
+    kafka.plan(path, {}, demote=(1,))
+    run = await apply(kafka, path)
+    assert (run.status, "has not caught up: run apply again" in run.of("demoted")[0]["msg"]) == (5, True)
+    assert ((await apply(kafka, path)).status, tail.lost) == (0, 0)
+
+
+async def test_moves_that_are_held_back_neither_block_others_nor_keep_a_throttle(kafka, path):
+    kafka.create("logs", *[[1, 2]] * 6)
+    kafka.create("other", [1, 2])
+    kafka.tails = {("logs", number): Tail(2, backlog=5) for number in range(6)}
+    kafka.plan(path, dict.fromkeys([*kafka.tails, ("other", 0)], (3, 2)))
+    run = await apply_for(60, kafka, path)
+    assert (kafka.started, run.reasons("waiting").keys()) == ([(("other", 0), False)], kafka.tails.keys())
+    assert Resource.topic("logs") not in kafka.settings()
+
+
+async def test_a_leader_that_does_not_answer_is_replaced_with_a_warning(kafka, path):
+    kafka.create("logs", [1, 2])
+    kafka.refusals["offsets", 1] = DOWN
+    kafka.plan(path, {LOGS: [2, 1]}, demote=(1,))
+    run = await apply(kafka, path)
+    assert (run.status, "cannot be compared" in run.of("warning")[0]["msg"]) == (0, True)
+    assert 10 < trio.current_time() < 15
+
+
+async def test_a_follower_that_was_behind_is_not_elected_when_it_stops_answering(kafka, path, nursery):
+    kafka.create("logs", [1, 2])
+    tail = kafka.tails[LOGS] = Tail(2, backlog=3000)
+    later(nursery, 5, lambda: kafka.refusals.update({("offsets", 2): DOWN}))
+    kafka.plan(path, {LOGS: [2, 1]})
+    run = await apply(kafka, path)
+    assert (run.status, len(run.of("unelected")), tail.lost) == (5, 1, 0)
+
+
+async def test_an_overloaded_broker_can_be_drained_with_a_warning(kafka, path):
+    kafka.create("logs", [1, 2])
+    kafka.tails[LOGS] = Tail(2, backlog=500, copy_rate=100, write_rate=100)
+    kafka.plan(path, {LOGS: [3, 2]})
+    run = await apply_for(100, kafka, path)
+    assert (run.status, "does not keep up" in run.of("warning")[0]["msg"]) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("was", "target", "is_warned"), [([1], [2], True), ([1], [2, 1], False), ([1, 2], [3, 2], False)]
+)
+async def test_the_removal_of_a_leader_under_min_isr_is_warned_of(kafka, path, was, target, is_warned):
+    kafka.create("logs", was)
+    kafka.configure(Resource.topic("logs"), {"min.insync.replicas": "2"})
+    kafka.plan(path, {LOGS: target})
+    run = await apply(kafka, path)
+    assert (run.status, "logs:0 will be under min ISR" in str(run.of("warning"))) == (0, is_warned)
+
+
+@pytest.mark.parametrize(
+    ("was", "tail", "is_cancelled"),
+    [
+        pytest.param([1], {"write_rate": 100}, True, id="acks=1 under min ISR"),
+        pytest.param([1], {"backlog": 3}, False, id="the last writes with acks=all"),
+        pytest.param([1], {"backlog": 3, "write_rate": 100, "copy_rate": 100}, False, id="min ISR was lowered"),
+        pytest.param([1, 3], {"write_rate": 100}, False, id="a member of the ISR pauses"),
+    ],
+)
+async def test_a_move_is_cancelled_only_if_records_pile_up_under_min_isr(kafka, path, nursery, was, tail, is_cancelled):
+    kafka.create("logs", was, size=20_000)
+    kafka.configure(Resource.topic("logs"), {"min.insync.replicas": "2"})
+    kafka.plan(path, {LOGS: [2, *was[1:]]})
+    later(nursery, 2, lambda: kafka.tails.update({LOGS: Tail(2, **tail)}))
+    run = await apply_for(100, kafka, path)
+    assert (kafka.replicas("logs") == [was], run.status) == (is_cancelled, 5 if is_cancelled else 0)
+    assert ("it would delete the records" in str(run.of("skipped"))) == is_cancelled
