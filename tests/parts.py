@@ -19,14 +19,14 @@ PARTS = {
     ),
     "brokers": _real("broker_configs broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"),
     "failures": _real("best_replica crash_detection damaged_batch demotion failures replaced_disks tolerated_failures"),
-    "faults": ("tests/faults/", "tests/controller/test_model.py", *_real("skipped_markers")),
+    "faults": ("tests/faults/", "tests/controller/test_model.py", *_real("false_deliveries skipped_markers")),
     "degraded": ("tests/bench/",),
     "migrations": (
         "tests/ops/setup/",
         *_real("follow from_kafka kraft_version migration moves shared_directory voters"),
     ),
     "restores": _real("backups restored_controllers restores way_back"),
-    "rolls": ("tests/ops/roll/", *_real("bad_restarts older_clusters roll_with_failures rolling_restart")),
+    "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
 }
 """The directories and files of each part."""

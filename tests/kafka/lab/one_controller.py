@@ -1,0 +1,59 @@
+"""Real brokers with a single controller, for tests that compare YAKt with Kafka or blame a fault on neither."""
+
+from contextlib import asynccontextmanager
+from functools import partial
+
+import trio
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from tests.kafka.lab.kafka_controller import KafkaController
+from tests.support.polling import until
+from yakt.lab.dev import processes
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
+
+START_S = 300
+in_thread = trio.to_thread.run_sync
+
+
+@asynccontextmanager
+async def brokers_on(controller_kind, tools, directory, count, properties):
+    """Yields the `Cluster` with the brokers 11, 12, …. The kind is "yakt" or "kafka", which gets the properties too."""
+    [config], ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), count)
+    async with trio.open_nursery() as nursery, open_cluster([config], directory, print) as servers:
+        controller = servers.node(1)
+        if controller_kind == "kafka":
+            controller = KafkaController(
+                id=1, port=config.kafka.listen.port, voters=[f"1@{config.kafka.advertised}"], data=directory / "kafka",
+                release=tools.release, log_path=directory / "kafka.log", report=print, more=properties,
+            )  # fmt: skip
+            await in_thread(controller.format, tools, config.cluster.id)
+        brokers = [servers.add_broker(*place, tools.release, replication=1, more=properties) for place in ports.items()]
+        try:
+            for group in ([controller], brokers):
+                for server in group:
+                    server.start(nursery)
+                await processes.wait_serving(group, START_S)
+            yield servers
+        finally:
+            processes.kill_all([controller, *brokers])
+
+
+async def create_topic(broker, topic, replicas):
+    """Create one partition with min ISR 2."""
+    admin = AdminClient({"bootstrap.servers": broker.address, "log_level": 0})
+    new = NewTopic(topic, 1, replica_assignment=[replicas], config={"min.insync.replicas": "2"})
+    await in_thread(admin.create_topics([new])[topic].result)
+    await wait_for_isr(broker, topic, replicas)
+
+
+async def wait_for_isr(broker, topic, members):
+    """Wait until this broker reports that ISR, and return the leader. Other brokers may be paused."""
+
+    def look():
+        admin = AdminClient({"bootstrap.servers": broker.address, "log_level": 0})
+        found = admin.list_topics(timeout=START_S).topics.get(topic)
+        return found and found.partitions[0]
+
+    partition = await until(partial(in_thread, look), lambda found: found and set(found.isrs) == set(members))
+    return partition.leader
