@@ -629,11 +629,7 @@ MUTANTS = (
             KNOWS_NO_LINEAGES,
             TRUNCATES_ANYTHING,
             ("yakt/raft/trust/state.py", "        return Sender.OTHER_DISK\n", "        return None\n"),
-            (
-                "yakt/raft/trust/state.py",
-                "        elif hello.lineage_id is not None:\n            # This node takes itself",
-                "        elif False:\n            # This node takes itself",
-            ),
+            ("yakt/raft/trust/state.py", "if peer_has_log:", "if False:"),
         ),
         checks=frozenset({"S10", "S23"}),
         shape={**GROWS, "keeps_files": False},
@@ -668,17 +664,10 @@ MUTANTS = (
     Mutant(
         name="M58-a-voter-whose-removal-was-truncated-no-longer-votes",
         edits=(
-            (
-                "yakt/raft/trust/state.py",
-                "    if hello is not None and (self.me.id not in hello.voters or",
-                "    if False and (",
-            ),
-            ("yakt/raft/trust/state.py", "if self.lineage_id == _lineage_founded_by(replica) and", "if False and"),
-            (
-                "yakt/raft/trust/state.py",
-                "if one.hello and self.lineage_id == _lineage_founded_by(one.key)",
-                "if False",
-            ),
+            ("yakt/raft/trust/state.py", "if self.me.id not in hello.voters:", "if False:"),
+            ("yakt/raft/trust/state.py", "if hello.voters_offset < self.voters.record_offset:", "if False:"),
+            ("yakt/raft/trust/state.py", "if is_founder and", "if False and"),
+            ("yakt/raft/trust/state.py", "if self.lineage_id == _lineage_founded_by(peer.key)", "if False"),
             ("yakt/raft/statistics.py", "    if progress.abstains:\n", "    if False:\n"),
         ),
         checks=frozenset({"L1", "L10"}),

@@ -218,33 +218,54 @@ class Trust:
         """Whether to drop a message, by the table `DROPPED`. `epoch` and `leader_id` are those that this node knows."""
         # A message that changes neither the epoch nor the leader is harmless, unless its sender is distrusted.
         is_news = message.epoch != epoch or leader_id is None
-        if not (is_news or source in self.distrusted) or (peer := self.peers.get(source)) is None:
+        if not is_news and source not in self.distrusted:
             return False
+
+        peer = self.peers.get(source)
+        if peer is None:
+            return False  # There is no hello to judge the sender by.
         if self.disk_status is DiskStatus.SECOND_RESTORE and peer.lineage_id is None:
             return True  # An emptied node must join the side that serves. This side's epoch could keep it from that.
-        own_log, says = self._own_log(), _says(source, message, epoch, leader_id)
-        distrust = self.distrusted.get(source)
-        if distrust is not None and says & DROPPED[OwnLog.LOG, distrust]:
-            if distrust is Sender.OTHER_DISK and message.epoch > peer.claimed_epoch:
-                peer.claimed_epoch = message.epoch
-                # The hello may be older than the change that made the sender's disk a voter's.
-                effects.add(Disconnect(source))
+
+        says = _says(source, message, epoch, leader_id)
+        if self._drops_from_distrusted(effects, peer, says, message.epoch):
             return True
+
+        # The remaining rows of the table keep epochs from passing between lineages through a node without a log.
+        own_log = self._own_log()
         sender = self._sender(peer)
-        if not says & DROPPED.get((own_log, sender), Says(0)):
-            if own_log is not OwnLog.LOG and Says.HIGHER_EPOCH in says and peer.lineage_id is not None:
-                # This node has no log and is about to take the sender's epoch: store which lineage that is from.
-                self._save_lineage(effects, peer.lineage_id)
+        if says & DROPPED.get((own_log, sender), Says(0)):
+            self._on_epoch_withheld(effects, peer, sender, max(message.epoch, epoch))
+            return True
+
+        if own_log is not OwnLog.LOG and Says.HIGHER_EPOCH in says and peer.lineage_id is not None:
+            # This node has no log and is about to take the sender's epoch: store which lineage that is from.
+            self._save_lineage(effects, peer.lineage_id)
+        return False
+
+    def _drops_from_distrusted(self, effects: Effects, peer: Peer, says: Says, claimed_epoch: Epoch) -> bool:
+        """Whether `peer` is distrusted, and its message says something that it is not trusted with."""
+        distrust = self.distrusted.get(peer.key.id)
+        if distrust is None or not says & DROPPED[OwnLog.LOG, distrust]:
             return False
+
+        # The hello may be older than the change that made the sender's disk a voter's. Ask once in each epoch.
+        if distrust is Sender.OTHER_DISK and claimed_epoch > peer.claimed_epoch:
+            peer.claimed_epoch = claimed_epoch
+            effects.add(Disconnect(peer.key.id))
+        return True
+
+    def _on_epoch_withheld(self, effects: Effects, peer: Peer, sender: Sender, epoch: Epoch) -> None:
+        """`epoch` is neither taken from `peer` nor told to it. Exchange new hellos once, if they could change that."""
         if sender is Sender.OTHER_LINEAGE:
             self.on_stranger_met(effects, peer.key, peer.hello)
             if not self._awaits_my_vote(peer):
-                return True
-        if max(message.epoch, epoch) > peer.doubted_epoch:
-            peer.doubted_epoch = max(message.epoch, epoch)
-            # The sender may have got a log since its hello, or is a restored voter that must learn this node's epoch.
-            effects.add(Disconnect(source))
-        return True
+                return
+
+        # The sender may have got a log since its hello, or is a restored voter that must learn this node's epoch.
+        if epoch > peer.doubted_epoch:
+            peer.doubted_epoch = epoch
+            effects.add(Disconnect(peer.key.id))
 
     def _own_log(self) -> OwnLog:
         return OwnLog.LOG if self.log.end_offset else OwnLog.NOTHING if self.lineage_id == ZERO_UUID else OwnLog.EPOCH
@@ -310,15 +331,9 @@ class Trust:
         self, effects: Effects, replica: ReplicaKey, hello: PeerState | None, epoch: Epoch, *, is_leader: bool
     ) -> None:
         """Judge a node by its hello, and learn the disks of the voters from it unless it is a stranger."""
-        voters, before = self.voters, self.peers.pop(replica.id, None)
-        peer = self.peers[replica.id] = Peer(replica, hello, effects.now)
-        if before is not None and before.key == replica:
-            # The two epochs are kept, so that each causes only one reconnect. A refusal is not kept: the peer may have
-            # been repaired and restarted since. If it leads and still lacks the records, this node refuses it again.
-            peer.claimed_epoch, peer.doubted_epoch = before.claimed_epoch, before.doubted_epoch
-        if len(self.peers) > self.peers_max + len(voters.ids):
-            del self.peers[next(node for node in self.peers if node not in voters.ids)]
-        self.strangers.pop(replica.id, None)
+        voters = self.voters
+        peer = self._remember_peer(replica, hello, effects.now)
+
         if self._judge(peer) is Sender.OTHER_LINEAGE:
             self.on_stranger_met(effects, replica, hello)
         elif self._awaits_my_vote(peer):
@@ -329,19 +344,44 @@ class Trust:
             if hello is not None and hello.lineage_id == _lineage_founded_by(replica) and self.me in hello.disks:
                 self._note_stored_disk()  # This disk voted for the first leader, whichever disks other nodes have met.
         elif hello.lineage_id is not None:
-            # Both have a log of the same lineage. Learn the disks that the peer knows, and this node does not.
-            if self.lineage_id == _lineage_founded_by(replica) and not voters.is_in_log and not hello.has_logged_voters:
-                self._take_disks_of_founder(effects, hello)
-            for disk in (*(() if hello.has_logged_voters else hello.disks), replica):
-                if voters.can_remember(disk.id, again=disk.id in self.unproven):
-                    self._store(effects, disk)
+            self._learn_disks(effects, replica, hello)  # Both have a log of the same lineage.
         elif voters.can_remember(replica.id, again=replica.id in self.unproven):
             # This node has a log, and meets a voter without one whose disk it does not know: that disk is unproven.
             voters.remember(replica)
             self.unproven.add(replica.id)
             if is_leader:
                 self._store_unproven(effects)
+
         self.judge_peers()
+
+    def _remember_peer(self, replica: ReplicaKey, hello: PeerState | None, now: Instant) -> Peer:
+        """Replace what is known about a node by its new hello. `peers` stays in the order of the hellos."""
+        self.strangers.pop(replica.id, None)
+        before = self.peers.pop(replica.id, None)
+        peer = self.peers[replica.id] = Peer(replica, hello, now)
+
+        if before is not None and before.key == replica:
+            # The two epochs are kept, so that each causes only one reconnect. A refusal is not kept: the peer may have
+            # been repaired and restarted since. If it leads and still lacks the records, this node refuses it again.
+            peer.claimed_epoch = before.claimed_epoch
+            peer.doubted_epoch = before.doubted_epoch
+
+        if len(self.peers) > self.peers_max + len(self.voters.ids):
+            oldest_observer = next(node for node in self.peers if node not in self.voters.ids)
+            del self.peers[oldest_observer]
+        return peer
+
+    def _learn_disks(self, effects: Effects, replica: ReplicaKey, hello: PeerState) -> None:
+        """Store the disks that a peer of this lineage knows, where this node knows none or only an unproven one."""
+        is_founder = self.lineage_id == _lineage_founded_by(replica)
+        if is_founder and not self.voters.is_in_log and not hello.has_logged_voters:
+            self._take_disks_of_founder(effects, hello)
+
+        # Disks that the peer has from a Voters record reach this node with that record.
+        reported = () if hello.has_logged_voters else hello.disks
+        for disk in (*reported, replica):
+            if self.voters.can_remember(disk.id, again=disk.id in self.unproven):
+                self._store(effects, disk)
 
     def _awaits_my_vote(self, peer: Peer) -> bool:
         """Whether this node has no log, and `peer` is a restored voter that needs its vote."""
@@ -389,36 +429,66 @@ class Trust:
     def on_not_recognized(self, effects: Effects, node: NodeId) -> None:
         """Handle a peer that does not count this replica as a voter.
 
-        That matters if the peer knows this id by another disk.
+        That matters if the peer knows this id by another disk. This node has then lost that disk, with the votes and
+        the acknowledged records on it, and must not vote.
         """
-        voters, hello = self.voters, self._hello_of(node)
-        if not voters.includes_me or self.is_stranger(node):
+        if not self.voters.includes_me or not self._can_judge_my_disk(node):
             return
-        if hello is not None and (self.me.id not in hello.voters or hello.voters_offset < voters.record_offset):
-            return  # The peer's voter set lacks this node or is out of date, which says nothing about this disk.
-        if hello is not None and hello.lineage_id is None and self.log.end_offset:
-            return  # A node without a log may remember the disks of an earlier lineage.
-        restored = {peer.lineage_id for peer in self.peers.values() if self._awaits_my_vote(peer)}
-        if restored and voters.others and (hello is None or hello.lineage_id not in restored):
-            return  # This node's vote is needed in a restored lineage, of which the peer knows nothing.
-        if voters.others or hello is None:
-            # The disk was replaced, unless the log names it, or the first leader confirms that this disk voted.
-            founder_hellos = [
-                one.hello
-                for one in self.peers.values()
-                if one.hello and self.lineage_id == _lineage_founded_by(one.key)
-            ]
-            has_voted = self.log.end_offset and any(self.me in one.disks for one in founder_hellos)
-            if not voters.is_in_log and not has_voted:
-                self.note(Finding.KNOWN_BY_OTHER_DISK)
-        elif hello.lineage_id is not None:
-            # This node takes itself for the only voter, but a node with a log knows its id by another disk.
-            self.note(Finding.CLUSTER_WAS_THERE)
-            if self.log.end_offset:
-                # The lineage ids have not told the two clusters apart, and their offsets and epochs may look alike.
-                # Rename this lineage to an id that no other node has, so that the two sides become strangers.
-                self._enter_lineage(effects, self.me.directory_id)
-                self.judge_peers()
+
+        hello = self._hello_of(node)
+        is_only_voter = not self.voters.others
+        if is_only_voter and hello is not None:
+            # This node has bootstrapped a cluster alone, or is about to. Only a log proves that there was one before.
+            peer_has_log = hello.lineage_id is not None
+            if peer_has_log:
+                self._stop_second_cluster(effects)
+        elif not self._is_my_disk_confirmed():
+            # An only voter gets here too if the peer runs an earlier release, which does not say whether it has a log.
+            self.note(Finding.KNOWN_BY_OTHER_DISK)
+
+    def _can_judge_my_disk(self, node: NodeId) -> bool:
+        """Whether it says something about this node's disk that `node` does not count it as a voter."""
+        if self.is_stranger(node):
+            return False  # Each lineage has its own voters and disks.
+
+        hello = self._hello_of(node)
+        if hello is not None:
+            if self.me.id not in hello.voters:
+                return False  # The peer would count no disk of this node. The removal may yet be truncated.
+            if hello.voters_offset < self.voters.record_offset:
+                return False  # The peer's voter set may be from before this disk was added.
+            if hello.lineage_id is None and self.log.end_offset:
+                return False  # A node without a log may remember the disks of an earlier lineage.
+
+        # While a restored voter needs the vote of this empty node, only its lineage can take that vote away. An only
+        # voter is no part of such a restore: it votes for nobody, and is about to bootstrap a cluster.
+        restored_lineages = {peer.lineage_id for peer in self.peers.values() if self._awaits_my_vote(peer)}
+        if restored_lineages and self.voters.others:
+            return hello is not None and hello.lineage_id in restored_lineages
+        return True
+
+    def _is_my_disk_confirmed(self) -> bool:
+        """Whether a better source than a peer's memory says that this disk is the voter's."""
+        if self.voters.is_in_log:
+            return True  # A Voters record names the disks, and this node is among its voters.
+        if not self.log.end_offset:
+            return False  # This node has not joined a lineage, so it has no first leader to rely on.
+
+        # The first leader had the votes of all voters, so it knows which disks voted. Other nodes may remember a disk
+        # that was replaced before the first election, when nothing was lost with it.
+        founders = [peer for peer in self.peers.values() if self.lineage_id == _lineage_founded_by(peer.key)]
+        return any(founder.hello is not None and self.me in founder.hello.disks for founder in founders)
+
+    def _stop_second_cluster(self, effects: Effects) -> None:
+        """Sideline this only voter, because an older cluster knows its id by another disk."""
+        self.note(Finding.CLUSTER_WAS_THERE)
+        if not self.log.end_offset:
+            return  # Nothing is written yet, so this node can still join that cluster.
+
+        # The lineage ids have not told the two clusters apart, and their offsets and epochs may look alike.
+        # Rename this lineage to an id that no other node has, so that the two sides become strangers.
+        self._enter_lineage(effects, self.me.directory_id)
+        self.judge_peers()
 
     def _hello_of(self, node: NodeId) -> PeerState | None:
         return self.peers[node].hello if node in self.peers else None
