@@ -20,6 +20,7 @@ TWICE_S = 0.5
 
 _LINE_SIZE_MAX = 1 << 16
 _STDIN = 0
+_BACKGROUND_PAUSE_S = 0.2
 
 
 class Keyboard:
@@ -51,7 +52,7 @@ class Keyboard:
             return b""
         if self._is_pollable:
             try:
-                await trio.lowlevel.wait_readable(_STDIN)
+                await _wait_for_own_input()
             except OSError:
                 # epoll refuses files and /dev/null with EPERM, and kqueue refuses /dev/null with EINVAL. Reading those
                 # does not block. Reading a terminal would, and kqueue refuses /dev/tty too.
@@ -65,6 +66,15 @@ class Keyboard:
         except OSError:  # the terminal was closed
             self._is_open = False
             return b""
+
+
+async def _wait_for_own_input() -> None:
+    """After Ctrl-Z and `bg`, what is typed belongs to the shell. No signal need announce `fg`, so this polls."""
+    while True:
+        await trio.lowlevel.wait_readable(_STDIN)
+        if _is_in_foreground():
+            return
+        await trio.sleep(_BACKGROUND_PAUSE_S)
 
 
 class _DistinctSignals(AsyncIterator[int]):
@@ -86,7 +96,10 @@ class _DistinctSignals(AsyncIterator[int]):
 @contextlib.contextmanager
 def open_ending_signals() -> Iterator[AsyncIterator[int]]:
     """Receive ENDING_SIGNALS; those that follow another within TWICE_S are left out."""
-    with trio.open_signal_receiver(*ENDING_SIGNALS) as signals:
+    numbers = set(ENDING_SIGNALS)
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:  # The program was started by nohup.
+        numbers.remove(signal.SIGHUP)
+    with trio.open_signal_receiver(*numbers) as signals:
         yield _DistinctSignals(signals)
 
 
