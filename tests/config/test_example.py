@@ -1,5 +1,6 @@
 """`yakt example-config`, and the files of conf/, which have the same text."""
 
+import uuid
 from pathlib import Path
 
 import pytest
@@ -131,3 +132,10 @@ def test_a_further_node_that_cannot_be(
     assert main(["example-config", str(tmp_path), *given]) == 1
     assert message in capsys.readouterr().err
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_new_cluster_id_never_looks_like_an_option(tmp_path, monkeypatch):
+    drawn = iter(uuid.UUID(bytes=bytes([first]) * 16) for first in (0xF8, 0xFB, 0x04))
+    monkeypatch.setattr(uuid, "uuid4", lambda: next(drawn))
+    assert main(["example-config", str(tmp_path)]) == 0
+    assert load_config(tmp_path / "node1.toml").cluster.id == "BAQEBAQEBAQEBAQEBAQEBA"

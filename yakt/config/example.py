@@ -1,7 +1,6 @@
 """`yakt example-config DIRECTORY`: writes the configuration files of a cluster, to start from."""
 
 import argparse
-import base64
 import os
 import re
 import shlex
@@ -15,6 +14,7 @@ from yakt.config.file import read_text
 from yakt.config.further_node import further_node
 from yakt.errors import ConfigError
 from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
+from yakt.ids import Uuid, format_uuid
 from yakt.net.address import Address
 
 SIZES = (1, 3, 5)
@@ -74,7 +74,7 @@ def run(arguments: argparse.Namespace) -> int:
     if str(data).encode(errors="replace").decode() != str(data):
         shown = os.fsencode(directory).decode(errors="backslashreplace")
         raise ConfigError([f"{shown}: the name is not UTF-8, so TOML cannot hold it; choose another directory"])
-    cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
+    cluster_id = _new_cluster_id()
     files = [directory / f"node{node}.toml" for node in range(1, nodes + 1)]
     if existing := [file for file in files if file.exists()]:
         raise ConfigError([f"{existing[0]}: already exists; choose another directory"])
@@ -161,3 +161,11 @@ def format_example(
         port=port,
         data=str(data / f"node{node}").replace("\\", "\\\\").replace('"', '\\"'),
     )
+
+
+def _new_cluster_id() -> str:
+    """A random id that does not start with a dash, which `kafka-storage.sh` would take for an option."""
+    while True:
+        cluster_id = format_uuid(Uuid(uuid.uuid4().bytes))
+        if not cluster_id.startswith("-"):
+            return cluster_id
