@@ -3,6 +3,7 @@
 import shutil
 import ssl
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -261,6 +262,26 @@ def test_the_truststore_of_kafka_opts_is_the_default_only_in_a_file_for_java(cer
     [ca] = trusted("")
     assert ca not in trusted(f"ssl.truststore.location={certs}/alice.pem")
     assert ca not in trusted("sasl.username=alice")
+
+
+@pytest.mark.parametrize("obstacle", ["needs another package", "check -Djavax.net.ssl.trustStorePassword"])
+def test_an_unusable_truststore_of_kafka_opts_leaves_the_cas_of_the_system(certs, monkeypatch, capsys, obstacle):
+    export = f"openssl pkcs12 -export -nokeys -in {certs}/ca.pem -out trust.p12 -passout pass:right"
+    subprocess.run(export.split(), check=True)
+    file = written("security.protocol=SSL")
+    of_system = load_client_settings(file).tls.get_ca_certs()
+
+    monkeypatch.setenv("KAFKA_OPTS", "-Djavax.net.ssl.trustStore=trust.p12")
+    with monkeypatch.context() as installation:
+        if "package" in obstacle:
+            installation.setitem(sys.modules, "cryptography.hazmat.primitives", None)
+        assert load_client_settings(file).tls.get_ca_certs() == of_system
+    [warning] = capsys.readouterr().err.splitlines()
+    assert obstacle in warning
+    assert "ssl.truststore" not in warning
+
+    monkeypatch.setenv("KAFKA_OPTS", "-Djavax.net.ssl.trustStorePassword=right", prepend=" ")
+    assert len(load_client_settings(file).tls.get_ca_certs()) == 1
 
 
 @pytest.mark.parametrize("enabled", ["TLSv1.3", "TLSv1.2,TLSv1.3"])

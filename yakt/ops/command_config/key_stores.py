@@ -18,7 +18,14 @@ from typing import TYPE_CHECKING
 from yakt.extras import command_to_install
 from yakt.logger import logger
 from yakt.metadata.printable import printable
-from yakt.net.pem_files import SIZE_MAX, VERIFY_FLAGS, certificates_in, load_authorities, load_certificate
+from yakt.net.pem_files import (
+    SIZE_MAX,
+    VERIFY_FLAGS,
+    CredentialsError,
+    certificates_in,
+    load_authorities,
+    load_certificate,
+)
 from yakt.ops.command_config import jks
 from yakt.ops.command_config.jaas_file import system_properties, warn_of_system_properties
 
@@ -26,6 +33,7 @@ if TYPE_CHECKING:
     from cryptography.x509 import Certificate
 
 _VERIFICATION = "enable.ssl.certificate.verification"
+_JAVA_TRUSTSTORE = r"javax\.net\.ssl\.trustStore"
 _KEY_BAG = bytes.fromhex("060b2a864886f70d010c0a0102")
 """The object identifier that precedes each encrypted key of a PKCS12 store (RFC 7292, section 4.2.2), in DER."""
 _PKCS12 = re.compile(rb"(?s)0(\x80|\x81.|\x82..|\x83...)\x02\x01\x03")
@@ -33,14 +41,26 @@ _PEM_BLOCK = re.compile(r"(-----BEGIN [A-Z0-9 ]+-----)([^-]*)(-----END [A-Z0-9 ]
 
 
 def java_truststore() -> dict[str, str]:
-    """The truststore of KAFKA_OPTS, as `ssl.*` properties. Java too passes over a file that does not exist."""
+    """The truststore of KAFKA_OPTS, as `ssl.*` properties. An unusable one gets a warning, and no properties.
+
+    The variable is often set for other programs, and the system's CAs may be all that this connection needs.
+    """
     java = system_properties()
     location = java.get("javax.net.ssl.trustStore", "")
     password = java.get("javax.net.ssl.trustStorePassword", "")
-    if os.path.exists(location):
-        return {"ssl.truststore.location": location, "ssl.truststore.password": password}
-    warn_of_system_properties(r"javax\.net\.ssl\.trustStore", "name a file that exists")
-    return {}
+    if not os.path.exists(location):  # Java too passes over such a file.
+        warn_of_system_properties(_JAVA_TRUSTSTORE, "name a file that exists")
+        return {}
+
+    properties = {"ssl.truststore.location": location, "ssl.truststore.password": password}
+    try:
+        _trust(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), properties)
+    except (ValueError, CredentialsError) as exc:
+        problem = str(exc).replace("ssl.truststore.location", location)
+        problem = problem.replace("ssl.truststore.password", "-Djavax.net.ssl.trustStorePassword")
+        warn_of_system_properties(_JAVA_TRUSTSTORE, f"the system's CAs are the default instead, because {problem}")
+        return {}
+    return properties
 
 
 def tls_context(properties: Mapping[str, str], default_trust: Mapping[str, str] | None = None) -> ssl.SSLContext:
