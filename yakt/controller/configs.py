@@ -18,10 +18,12 @@ from yakt.metadata.commands import AlterConfigs, ConfigChange, DeleteConfigs, Se
 from yakt.metadata.config_keys import CORDONED_LOG_DIRS
 from yakt.metadata.demotion import DEMOTED
 from yakt.metadata.entities import Entity
+from yakt.metadata.garbled_configs import check_separation
 from yakt.metadata.limits import SHORT_TEXT_MAX, is_too_long
 from yakt.metadata.printable import as_word
 from yakt.metadata.records import ConfigRecord, Record
 from yakt.metadata.rows import BROKER_CONFIG, ENTITY_KINDS, TOPIC_CONFIG, ConfigKey
+from yakt.metadata.secret_text import REDACTED, SECRET_WORD, without_secrets
 from yakt.metadata.topic_names import check_name
 from yakt.wire.schema import STRING_SIZE_MAX
 
@@ -35,7 +37,9 @@ _CONFIG_NAME = re.compile(r"[A-Za-z][\w-]*(\.[\w-]+)+", re.ASCII)
 
 def set_configs(state: State, command: SetConfigs, context: DecisionContext) -> Decision:
     """CONFIG SET."""
-    return _change(state, context, command.entity, dict(command.values))
+    given: dict[str, str | None] = dict(command.values)
+    check_separation(command.entity.kind, given)
+    return _change(state, context, command.entity, given)
 
 
 def delete_configs(state: State, command: DeleteConfigs, context: DecisionContext) -> Decision:
@@ -68,16 +72,19 @@ def _check_deleted_names(keys: Sequence[str], before: Mapping[str, str]) -> list
     """
     deletes_something = any(key in before for key in keys)
     warnings = []
+    first_secret = next((place for place, key in enumerate(keys) if re.search(SECRET_WORD, key)), len(keys))
+    showable = set(keys[: first_secret + 1])  # A later word may be the password, left over from CONFIG SET.
     for key in dict.fromkeys(keys):
         if key in before or key in STATIC_KEYS or key == DEMOTED or find_key(key)[0] is not None:
             continue
-        shown = as_word(key[:200])
+        word = without_secrets(key)[:200] if key in showable else REDACTED
+        shown = as_word(word)
         if _CONFIG_NAME.fullmatch(key):
             warnings.append(f"{shown} is not set, and is not a known config of brokers")
             continue
-        problem = f"{shown} is not the name of a config, so nothing was deleted: {_advice_for_word(key)}"
+        problem = f"{shown} is not the name of a config, so nothing was deleted: {_advice_for_word(word)}"
         if deletes_something:
-            raise errors.invalid_config(key[:200], problem)
+            raise errors.invalid_config(word, problem)
         warnings.append(problem)
     return warnings
 
@@ -95,6 +102,8 @@ def _advice_for_word(word: str) -> str:
 def alter(state: State, command: AlterConfigs, context: DecisionContext) -> Decision:
     """IncrementalAlterConfigs (KIP-339), or with `replace` AlterConfigs. The last change of a key wins."""
     given = {change.key: _new_value(state, command.entity, change) for change in command.changes}
+    if command.is_forwarded is not True:
+        check_separation(command.entity.kind, given)
     return _change(
         state, context, command.entity, given, replace=command.replace, is_forwarded=command.is_forwarded is True
     )

@@ -14,6 +14,7 @@ from yakt.errors import CodecError, ReplayError
 from yakt.image.acl_table import AclTable
 from yakt.image.bounded_tables import ClosedBrokerTable, RequestTable
 from yakt.image.circumstances import ZK_MIGRATION, ChangeCircumstances
+from yakt.image.config_table import ConfigTable
 from yakt.image.hash_check import HashCheck
 from yakt.image.packed_partitions import PackedPartitions
 from yakt.image.partition_table import PartitionTable, PinnedPartitions
@@ -23,7 +24,6 @@ from yakt.image.replay.function import Run, runs
 from yakt.image.row_records import (
     HASH_FORM,
     hash_broker,
-    hash_config,
     hash_controller,
     hash_feature,
     hash_next_producer_id,
@@ -109,7 +109,8 @@ class MetadataImage(State):
         self.directories = table("directory")
         partitions = PackedPartitions(journal, self.topic_names.get) if packed else PartitionTable(journal)
         self.partitions = self.partition_table = partitions
-        self.configs = table("config", hash_config, watched=True)
+        self.configs = self.config_table = ConfigTable(journal)
+        self.tables.append(self.config_table)
         self.quotas = table("quota", hash_quota, watched=True)
         self.next_producer_id = table("producer ids", hash_next_producer_id)
         self.acls = self.acl_table = AclTable(journal, hash_record_row)

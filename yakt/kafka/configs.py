@@ -21,6 +21,7 @@ from yakt.metadata.entities import Entity
 from yakt.metadata.permissions import Need
 from yakt.metadata.redaction import is_secret
 from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, ENTITY_KINDS, GROUP_CONFIG, TOPIC_CONFIG
+from yakt.metadata.secret_text import without_secrets
 
 BROKER_LOGGER = 8
 """The resource type of a broker's loggers."""
@@ -184,5 +185,5 @@ def changed_defaults(context: RequestContext) -> dict[str, tuple[str, int]]:
 
 def _described_config(resource_type: int, key: str, value: str, source: int) -> wire.DescribedConfig:
     """Describe one config. As in Kafka, the value of a sensitive config is null."""
-    is_sensitive = is_secret(resource_type, key)
+    is_sensitive = is_secret(resource_type, key) or without_secrets(value) != value
     return wire.DescribedConfig(key, None if is_sensitive else value, config_source=source, is_sensitive=is_sensitive)

@@ -9,6 +9,7 @@ from yakt.metadata import config_keys
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.config_keys import GROUP_KEYS, JAVA_BLANKS, LONG_MAX, RELATED_KEYS, TOPIC_KEYS, Check, Limits
 from yakt.metadata.errors import nearest
+from yakt.metadata.secret_text import without_secrets
 
 _DEFAULT_OF = {
     **{BROKER_SYNONYMS[key]: key for key in RELATED_KEYS if key in BROKER_SYNONYMS},
@@ -37,7 +38,7 @@ def parse_properties(entries: Iterable[str]) -> dict[str, str]:
         name, _, value = (part.strip(JAVA_BLANKS) for part in entry.partition("="))
         if name not in PROPERTIES:
             advice = next((f'did you mean "{near}"?' for near in nearest(name, PROPERTIES)), "remove it")
-            raise ValueError(f'nodes do not use the property "{name[:80]}": {advice}')
+            raise ValueError(f'nodes do not use the property "{without_secrets(name)[:80]}": {advice}')
         if name in properties:
             raise ValueError(f"{name} is listed twice: remove one")
         if (wrong := PROPERTIES[name](value)) is not None:

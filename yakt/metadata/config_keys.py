@@ -22,6 +22,7 @@ from yakt.errors import RefusedError
 from yakt.metadata import errors
 from yakt.metadata.features import CORDONED_LEVEL
 from yakt.metadata.limits import SHORT_TEXT_MAX
+from yakt.metadata.secret_text import without_secrets
 
 VALUE_SIZE_MAX = 32_767
 """In bytes. No reader of Kafka's log accepts a longer string."""
@@ -166,10 +167,32 @@ def _gzip_level(value: str) -> str | None:
 
 
 def _throttled_replicas(value: str) -> str | None:
-    parts = [part for part in split_list(value.strip()) if part]
+    parts = [part for part in split_list(value) if part]
     if parts == ["*"] or all(re.fullmatch(r"[0-9]+:[0-9]+", part) for part in parts):
         return None
     return "must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],…"
+
+
+_INTERNAL_VERSION_COUNTS = {
+    "0.8.0": 0, "0.8.1": 0, "0.8.2": 0, "0.9.0": 0, "0.10.0": 2, "0.10.1": 3, "0.10.2": 1, "0.11.0": 3,
+    "1.0": 1, "1.1": 1,
+    "2.0": 2, "2.1": 3, "2.2": 2, "2.3": 2, "2.4": 2, "2.5": 1, "2.6": 1, "2.7": 3, "2.8": 2,
+    "3.0": 2, "3.1": 1, "3.2": 1, "3.3": 4, "3.4": 1, "3.5": 3, "3.6": 3, "3.7": 5, "3.8": 1, "3.9": 1,
+}  # fmt: skip
+"""The releases that Kafka 3.9 knows, each with the number of its versions `-IV0`, `-IV1` and so on."""
+_MESSAGE_FORMATS = frozenset(_INTERNAL_VERSION_COUNTS).union(
+    (f"{release}-IV{number}" for release, count in _INTERNAL_VERSION_COUNTS.items() for number in range(count)),
+    ("4.0-IV0", "4.0-IV1"),  # Kafka 3.9 has these unstable versions, but no short name for them.
+)
+
+
+def _message_format(value: str) -> str | None:
+    """`MetadataVersion.fromVersionString` of Kafka 3.9, which ignores a patch number, as in 2.8.1."""
+    text = value.strip(JAVA_BLANKS)
+    significant = 3 if text.startswith("0.") else 2
+    parts = text.rstrip(".").split(".")
+    version = ".".join(parts[:significant]) if len(parts) > significant else text
+    return None if version in _MESSAGE_FORMATS else "Not a valid version: write a release of Kafka, such as 3.0"
 
 
 def _share_offset_reset(value: str) -> str | None:
@@ -249,9 +272,10 @@ TOPIC_KEYS = _keys(
     K("internal.segment.bytes", "1073741824", int_from(-INT_MAX - 1), is_shown=False),
     # Brokers of 3.9 have these, and brokers of 4.x ignore them.
     K("message.downconversion.enable", "true", boolean, is_shown=False),
-    K("message.format.version", "3.0-IV1", any_text, is_shown=False),
+    K("message.format.version", "3.0-IV1", _message_format, is_shown=False),
     K("message.timestamp.difference.max.ms", str(LONG_MAX), long_from(0), is_shown=False),
 )
+ONLY_IN_3_9 = ("message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms")
 
 CLIENT_MATCH = ("client_instance_id", "client_id", "client_software_name", "client_software_version",
                 "client_source_address", "client_source_port")  # fmt: skip
@@ -398,6 +422,7 @@ def check_value(kind: str, name: str, value: str, properties: Mapping[str, str] 
 
 def invalid_value(name: str, value: str, wrong: str) -> str:
     """Kafka's message for a value that breaks the rule of its key."""
+    value = without_secrets(value)
     shown = value if len(value) <= 100 else value[:100] + "…"
     return f"Invalid value {shown} for configuration {name}: {wrong}"
 
@@ -411,6 +436,7 @@ def check_size(name: str, value: str) -> None:
 
 def unknown_key(keys: Mapping[str, ConfigKey], noun: str, name: str) -> RefusedError:
     """The error for a key that does not exist, with those that are spelled nearly like it."""
+    name = without_secrets(name)
     near: Sequence[str] = errors.nearest(name, keys)
     if noun == "client-metrics":  # INVALID_REQUEST, as in Kafka
         why = f"Unknown client metrics configuration: {name}"

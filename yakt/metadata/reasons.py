@@ -66,6 +66,8 @@ class ReasonCode(StrEnum):
     SETTINGS_DIFFER = auto()
     SECURITY_DIFFERS = auto()
     BROKER_CONFIG_UNUSABLE = auto()
+    TOPIC_CONFIG_UNREADABLE = auto()
+    SECRET_PUBLISHED = auto()
     CONFIGS_DROPPED = auto()
     CERTIFICATE_EXPIRY = auto()
     CERTIFICATE_REFUSED = auto()

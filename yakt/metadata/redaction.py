@@ -6,8 +6,9 @@ from collections.abc import Mapping
 from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.metadata.demotion import DEMOTED
 from yakt.metadata.rows import BROKER_CONFIG
+from yakt.metadata.secret_text import REDACTED as REDACTED
+from yakt.metadata.secret_text import without_secrets
 
-REDACTED = "[redacted]"
 SECRET_FIELDS: Mapping[str, tuple[str, ...]] = {"UserScramCredentialRecord": ("salt", "storedKey", "serverKey")}
 """Secret fields by record type. With these, somebody could test guesses of a password, or impersonate a server."""
 _FOR_LISTENER = re.compile(r"listener\.name\.[^.]*\.(?:[^.]+\.(?=sasl\.(?:login|server)\.|connections\.max\.reauth))?")
@@ -26,5 +27,5 @@ def is_secret(resource_type: int, key: str) -> bool:
 
 
 def shown_value(resource_type: int, key: str, value: str) -> str:
-    """The value of a config as people see it."""
-    return REDACTED if is_secret(resource_type, key) else value
+    """The value of a config as people see it. The value of a harmless config may have swallowed a secret one."""
+    return REDACTED if is_secret(resource_type, key) else without_secrets(value)

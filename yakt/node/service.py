@@ -62,7 +62,7 @@ class NodeService(ReadService):
             case queries.Explain(subject=None, at=None):
                 return await quorum_commands.explain_write(node)
             case queries.ShowHealth(voter=as_voter):
-                return await quorum_commands.show_health(node, as_voter=as_voter)
+                return await quorum_commands.show_health(node, viewer, as_voter=as_voter)
             case queries.ShowQuorum():
                 return await quorum_commands.show_quorum(node, request)
             case queries.ShowFigures(history=history):

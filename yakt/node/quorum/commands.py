@@ -5,11 +5,13 @@ from itertools import chain
 
 import trio
 
+from yakt import budget
 from yakt.controller.broker_configs import unusable_configs
 from yakt.controller.handovers import unreached_voters
 from yakt.controller.image_hashes import differing_configs
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
+from yakt.image.access import Viewer
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.queries import ShowQuorum
 from yakt.metadata.reasons import Reason, ReasonCode, health_pairs
@@ -19,11 +21,14 @@ from yakt.node.local_node import LocalNode
 from yakt.node.quorum import health
 from yakt.node.quorum.health import QuorumHealth
 from yakt.queries.degraded import degraded_reasons
+from yakt.queries.stored_configs import published_secrets, unreadable_topic_configs
 from yakt.raft import events
 from yakt.raft.trust.rules import SIDELINED
 
+_CONFIG_CHECK_S = 0.3
 
-async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
+
+async def show_health(node: LocalNode, viewer: Viewer, *, as_voter: bool = False) -> Answer:
     """HEALTH. Like a write, it needs the leader and a majority to answer; it does not guess from past contacts."""
     began = trio.current_time()
     ready, reasons = True, list[Reason]()
@@ -42,6 +47,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
             reasons.append(Reason(ReasonCode.LEADER_SILENT, text))
     is_known = ready or node.driver.core.is_leader
     rows = await leader_rows(node, began + HEALTH_S) if is_known else None
+    await _check_topic_configs(node)
     found = None if rows is None else _assess(node, rows)
     own = node.explainer.statistics()
     if found is not None:
@@ -55,6 +61,8 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()
     reasons += unusable_configs(node.driver.loader.image)
+    reasons += unreadable_topic_configs(node.driver.loader.image, viewer.sees_topic)
+    reasons += published_secrets(node.driver.loader.image)
     reasons += differing_configs(node.driver.loader.image, node.node_id)
     reasons += unreached_voters(node.driver.loader.image, node.driver.core.voter_ids)
     reasons += degraded_reasons(node.driver.loader.image)
@@ -70,6 +78,13 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
             text = "the leader has not confirmed that this node counts as a voter"
             reasons.append(Reason(ReasonCode.VOTER_NOT_COUNTED, text))
     return Answer(health_pairs(reasons, ready=ready, tolerates=tolerates))
+
+
+async def _check_topic_configs(node: LocalNode) -> None:
+    """Probes wait for HEALTH, so after the start of a node with very many topics, several calls share this work."""
+    with trio.move_on_after(_CONFIG_CHECK_S):
+        while node.driver.loader.image.config_table.check_piece():
+            await budget.wait(budget.BULK, is_begun=True)
 
 
 def _strain_of_leader(node: LocalNode, rows: Sequence[Row]) -> Iterator[Reason]:

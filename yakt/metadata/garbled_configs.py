@@ -1,0 +1,69 @@
+"""Refuses configs that were joined or split by mistake. Stored, they could publish a password under a harmless name.
+
+`kafka-configs.sh` takes a list with commas, so its users write `a=1,b=2`, which is one value in a line. No message
+here repeats a value.
+"""
+
+import re
+from collections.abc import Mapping
+
+from yakt.metadata import errors
+from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
+from yakt.metadata.config_keys import KNOWN_KEYS
+from yakt.metadata.demotion import DEMOTED
+from yakt.metadata.secret_text import SECRET_KEY
+
+_LISTENER_PREFIX = re.compile(r"^listener\.name\.[^.]*\.(?:[^.]+\.(?=sasl\.|connections\.max\.reauth))?")
+_KEY_AFTER_COMMA = re.compile(r",\s*+([\w.-]++)\s*+=")
+_KEY_AFTER_SEPARATOR = re.compile(r"[,;&\s]([\w.-]++)\s*+=")
+_ENDS_AS_SECRET = re.compile(rf"{SECRET_KEY}\Z")
+_RUNS_INTO_SECRET = re.compile(rf"({SECRET_KEY})[^.]")
+
+
+def is_known_key(kind: str, key: str) -> bool:
+    """Whether Kafka or YAKt defines this config for this kind of resource."""
+    if kind in KNOWN_KEYS:
+        return key in KNOWN_KEYS[kind]
+    name = _LISTENER_PREFIX.sub("", key)
+    return name in DYNAMIC_KEYS or name in STATIC_KEYS or name == DEMOTED
+
+
+def check_separation(kind: str, given: Mapping[str, str | None]) -> None:
+    """Check the configs of one command, in their order; None is a deletion. Raises RefusedError (INVALID_CONFIG)."""
+    previous = ""
+    for key, value in given.items():
+        if value is None:
+            continue
+        if "=" in value and is_known_key(kind, key):
+            _check_single_value(kind, key, value)
+        if kind == "broker" and not is_known_key(kind, key):
+            _check_unknown_key(key, value, previous)
+        previous = key
+
+
+def _check_single_value(kind: str, key: str, value: str) -> None:
+    # Spaces separate the options of a login module, and those for OAuth have the names of Kafka's TLS configs.
+    pattern = _KEY_AFTER_COMMA if key.endswith("sasl.jaas.config") else _KEY_AFTER_SEPARATOR
+    for further in pattern.findall(value):
+        if is_known_key(kind, further):
+            raise errors.invalid_config(
+                key[:200],
+                f"The value of {key[:200]} contains another config, so nothing was written. Separate configs with "
+                f"spaces, outside of any quotes: {key[:200]}=VALUE {further[:200]}=VALUE",
+            )
+
+
+def _check_unknown_key(key: str, value: str, previous: str) -> None:
+    """A password with an equals sign, as in Base64, can turn into the name of a config, and names are always shown."""
+    if found := _RUNS_INTO_SECRET.search(key):
+        why = f"The name {found[1]} seems to run into its value, so nothing was written. Put = between them"
+        raise errors.invalid_config(found[1], why)
+
+    is_like_base64 = value in ("", "=") and not key.islower()
+    follows_password = "." not in key and _ENDS_AS_SECRET.search(previous) is not None
+    if previous and (is_like_base64 or follows_password):
+        raise errors.invalid_config(
+            previous[:200],
+            f"The word after {previous[:200]} seems to be part of its value, so nothing was written. Put a value with "
+            "spaces in double quotes. If a plug-in has a config of that name, write that config first",
+        )

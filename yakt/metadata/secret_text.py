@@ -1,0 +1,47 @@
+"""Finds secrets in a text that was not meant to have any, such as a path that has swallowed the next setting.
+
+Nothing tells where such a secret ends, so all the rest of the text counts. Short commands import this module, so it
+needs only the standard library, and its patterns are compiled at their first use.
+"""
+
+import re
+
+REDACTED = "[redacted]"
+SECRET_WORD = r"(?i:pass?w(?:or|ro|r|o)?d|passphrase|pwd|secret|jaas|keystore[._]key)"
+"""A pattern for the part of a name that announces a secret, with its usual misspellings."""
+SECRET_KEY = (
+    r"(?:(?:ssl\.(?:key|keystore|truststore)|sasl)\.password|ssl\.keystore\.key|ssl\.key\.pem|sasl\.jaas\.config"
+    r"|(?:client|encoder|encoder\.old)\.secret|private\.key\.passphrase|token\.(?:secret|master)\.key)"
+)
+"""A pattern for the end of each secret property's name, in Kafka and in librdkafka."""
+PRIVATE_KEY = r"PRIVATE\W{0,4}KEY-+"
+URL_WITH_PASSWORD = r"://(?=[^\s:/@]*+:[^@]{0,1024}+@)"
+
+_OUTSIDE_PLACEHOLDER = r"(?![^{}]{0,200}\})"
+_CERTAIN_START = rf"{SECRET_KEY}(?:\s*+=|[:\s]{_OUTSIDE_PLACEHOLDER})|\.{SECRET_WORD}[\w.]{{0,50}}\s*+=|{PRIVATE_KEY}"
+_POSSIBLE_START = "|".join(
+    (
+        _CERTAIN_START,
+        rf"{SECRET_KEY}(?=[^.}}])",  # The equals sign is missing.
+        rf"{SECRET_WORD}[\"']?\s*+=",
+        r"[a-z0-9]\.[a-z][\w-]*+\s*+=",  # A plug-in's password may have any name.
+        URL_WITH_PASSWORD,
+    )
+)
+
+
+def without_secrets(text: str) -> str:
+    """The text for showing: it ends with `REDACTED` where a secret may start."""
+    return _redacted_after(_POSSIBLE_START, text)
+
+
+def without_certain_secrets(text: str) -> str:
+    """Like `without_secrets`, but only for private keys and properties with secret names. No working path, address or
+    name has those, so the result can be used in place of the text.
+    """
+    return _redacted_after(_CERTAIN_START, text)
+
+
+def _redacted_after(pattern: str, text: str) -> str:
+    found = re.search(pattern, text)
+    return text if found is None else text[: found.end()] + REDACTED
