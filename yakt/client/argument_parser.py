@@ -5,11 +5,15 @@ cluster, or the current directory. Of a repeated option the last value counts, w
 """
 
 import argparse
+import re
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from yakt.client.connection_options import repetition_warning
 from yakt.client.output import complain
+from yakt.client.secret_arguments import shown_arguments
+from yakt.metadata.secret_text import SECRET_WORD
 
 TARGETS: Mapping[str, Sequence[str]] = {
     "yakt roll": ("--server",),
@@ -30,6 +34,20 @@ _IS_HARMLESS: Mapping[str, Callable[[argparse.Namespace], bool]] = {
 
 class CheckingParser(argparse.ArgumentParser):
     """Exits with status 2 for an empty target, and warns of other empty values and of values that are overridden."""
+
+    def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
+        """See argparse, whose own messages would repeat a password."""
+        given = sys.argv[1:] if args is None else args
+        for word in given:
+            # After an unknown flag, argparse would take the password as a verb or a file, and complain about that.
+            flag = re.match(rf"--[a-z.-]*{SECRET_WORD}(?==|$)", word)
+            if flag and not any(known.startswith(flag[0]) for known in self._option_string_actions):
+                self.error(f"there is no option {flag[0]}: set YAKT_PASSWORD for nodes, or --command-config for Kafka")
+
+        parsed, unknown = self.parse_known_args(given, namespace)
+        if unknown:
+            self.error(f"unrecognized arguments: {shown_arguments(unknown, given)}")
+        return parsed
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """See argparse, which also calls this for `parse_args` and for each verb. Adds the names `empty_arguments`."""

@@ -4,6 +4,7 @@ The grammar takes a tenth of a second to import, so it is used only if the words
 """
 
 import json
+import os
 import re
 import sys
 from collections.abc import Mapping, Sequence
@@ -15,6 +16,7 @@ from yakt.line.requests import DRY_RUN_NAMES, line_of_arguments, looks_like_flag
 
 PASSWORD = "password="
 """Without a value, the password is asked for."""
+_PASSWORD_WORDS_MAX = 4
 _UPPER_CASE_CHOICES = ("permission", "pattern", "operation", "mechanism")
 _MAY_HAVE_UNIT = ("timeout", "wait", "session", "at", "since", "producer_byte_rate", "consumer_byte_rate")
 _MAY_BE_PLAIN_LIST = ("brokers", "replicas", "isr", "assignment")
@@ -37,6 +39,7 @@ def read_command(words: Sequence[str], more: Mapping[str, str] | None = None) ->
     """
     items, given = _split(words, more)
     options = dict(given)
+    _refuse_password_after_user(words, items)
     if needs_translation(items):
         from yakt.client.translation import translate_words
 
@@ -53,6 +56,26 @@ def read_command(words: Sequence[str], more: Mapping[str, str] | None = None) ->
 
 def _warn(text: str) -> None:
     complain(f"yakt: warning: {text}")
+
+
+def _refuse_password_after_user(words: Sequence[str], items: Sequence[str]) -> None:
+    """Raise ValueError for `--user NAME PASSWORD`. A node would repeat the password as a word that it does not know."""
+    place = words.index("--user") + 2 if "--user" in words else len(words)
+    if place >= len(words) or words[place] not in items or looks_like_flag(words[place]):
+        return
+    suspect = words[place]
+    if os.environ.get("YAKT_PASSWORD") and re.match(r"[a-z.-]+(=|$)", suspect):
+        return  # The usual case needs no grammar.
+
+    from yakt.client.translation import is_command
+
+    start = items.index(suspect)
+    without_password = ([*items[:start], *items[end:]] for end in range(start + 1, start + _PASSWORD_WORDS_MAX + 1))
+    if not is_command(items) and any(map(is_command, without_password)):
+        raise ValueError(
+            "the word after --user NAME does not fit the command. If it is the password, leave it out to be asked for "
+            "it, or set YAKT_PASSWORD"
+        )
 
 
 def _check_user_of_quota(items: Sequence[str], logins: int) -> None:

@@ -4,6 +4,7 @@ import os
 import sys
 from typing import NamedTuple
 
+from yakt.client.secret_arguments import shown_user
 from yakt.line.requests import format_line
 
 
@@ -32,7 +33,7 @@ def choose_login(user: str | None, password: str | None) -> Login | None:
         return None
     password = os.environ.get("YAKT_PASSWORD", "") if password is None else password
     if not password:
-        raise ValueError(f"user {user} needs a password: set YAKT_PASSWORD")
+        raise ValueError(f"user {shown_user(user)} needs a password: set YAKT_PASSWORD")
     return Login(user, password)
 
 
@@ -45,5 +46,5 @@ def ask_login(option: str) -> Login | None:
     if user and not os.environ.get("YAKT_PASSWORD") and sys.stdin is not None and sys.stdin.isatty():
         import getpass
 
-        return choose_login(user, getpass.getpass(f"password of {user}: "))
+        return choose_login(user, getpass.getpass(f"password of {shown_user(user)}: "))
     return choose_login(user, None)

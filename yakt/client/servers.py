@@ -6,7 +6,7 @@ All clients share this, also the one-shot command, so it imports little.
 import os
 from collections.abc import Sequence
 
-from yakt.net.address import Address
+from yakt.net.address import Address, refuse_login
 
 DEFAULT_PORT = 7201
 DEFAULT_SERVERS = "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203"
@@ -15,6 +15,7 @@ DEFAULT_SERVERS = "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203"
 
 def parse_addresses(text: str) -> tuple[Address, ...]:
     """Addresses separated by commas, at least one. Raises ValueError."""
+    refuse_login(text)
     addresses = tuple(Address.parse(part.strip()) for part in text.split(",") if part.strip())
     if not addresses:
         raise ValueError("an address is needed, HOST:PORT")
@@ -23,6 +24,7 @@ def parse_addresses(text: str) -> tuple[Address, ...]:
 
 def parse_servers(text: str) -> tuple[Address, ...]:
     """The addresses of line ports, in which a host alone stands for its DEFAULT_PORT. Raises ValueError."""
+    refuse_login(text)
     parts = [part.strip() for part in text.split(",") if part.strip()]
     for part in parts:
         if part.lstrip(":").isdecimal() and not part.startswith("::"):

@@ -29,6 +29,8 @@ def find_tls(ca: File = None, cert: File = None, key: File = None) -> "ssl.SSLCo
     )
     if not (ca or cert or key):
         return None
+    if any("PRIVATE KEY-" in str(file) for file in (ca, cert, key)):  # The errors below would repeat it.
+        raise ValueError("a private key was given in place of a file's name: save it in a file, and name that")
     if key and not cert:
         raise ValueError("a key needs its certificate: --cert or $YAKT_CERT")
     import ssl

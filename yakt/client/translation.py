@@ -3,6 +3,7 @@
 import re
 import time
 from collections.abc import Callable, Sequence
+from itertools import islice
 
 from yakt.client.flags import translate_flags, with_declared_name
 from yakt.client.typed_values import convert_values
@@ -11,10 +12,11 @@ from yakt.errors import RefusedError
 from yakt.line.arguments import shown
 from yakt.line.common_options import option_of
 from yakt.line.declarations import COMMANDS
-from yakt.line.grammar import ParsedLine, parse, unknown_command
+from yakt.line.grammar import ParsedLine, parse, unknown_command, usage_fault
 from yakt.line.mistaken_options import find_meant_option, refuse_option_as_config
 from yakt.line.registry import CommandSpec
-from yakt.line.requests import DRY_RUN_NAMES, looks_like_flag
+from yakt.line.requests import DRY_RUN_NAMES, line_of_arguments, looks_like_flag
+from yakt.line.secrets import decoy_of, shared_words
 from yakt.line.words import KEYED, LINE_SIZE_MAX
 from yakt.metadata.commands import DeleteConfigs, SetConfigs
 from yakt.metadata.properties import CHANGING
@@ -40,6 +42,26 @@ def translate_words(
     An unknown command without flags stays as it is, because the node may be of a later release.
     `at_prompt` says that a person has typed the words into the shell. `warn` is called with each warning.
     """
+    try:
+        return _translate(words, in_shell, at_prompt, warn)
+    except ValueError as exc:
+        problem = str(exc)
+
+    for_decoy = ""
+    try:
+        _translate(_decoy_words(words), in_shell, at_prompt, lambda _text: None)
+    except ValueError as exc:
+        for_decoy = str(exc)
+    raise ValueError(shared_words(problem, for_decoy))
+
+
+def _decoy_words(words: Sequence[str]) -> list[str]:
+    """The words with any secret exchanged: see `yakt.line.secrets`. A word may have spaces of its own."""
+    characters = iter(decoy_of(" ".join(words)) + " ")
+    return ["".join(islice(characters, len(word) + 1))[:-1] for word in words]
+
+
+def _translate(words: Sequence[str], in_shell: bool, at_prompt: bool, warn: Callable[[str], None]) -> list[str]:
     words = with_declared_name(words)
     spec = find_spec(words)
     if spec is None:
@@ -78,6 +100,14 @@ def translate_line(line: str, *, at_prompt: bool = False, warn: Callable[[str], 
 def find_spec(words: Sequence[str]) -> CommandSpec | None:
     """The declaration of the command that these words start with."""
     return COMMANDS.find(tuple(word.upper() for word in words[:2]))
+
+
+def is_command(arguments: Sequence[str]) -> bool:
+    """Whether the arguments of `yakt` are a valid command of this release."""
+    try:
+        return usage_fault(line_of_arguments(translate_words(arguments))) is None
+    except ValueError:
+        return False
 
 
 def may_write(line: str) -> bool:

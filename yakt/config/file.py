@@ -45,6 +45,7 @@ from yakt.config.variables import ID_VARIABLE, fill_in
 from yakt.errors import ConfigError
 from yakt.metadata.broker_properties import parse_properties
 from yakt.metadata.policies import TopicPolicy
+from yakt.metadata.secret_text import without_certain_secrets
 from yakt.net.address import Address
 from yakt.net.credentials import CredentialsError, check_files
 
@@ -238,7 +239,7 @@ def _parse_toml(text: str, source: str) -> dict[str, Any]:
         )
     try:
         if not _LONG_KEY.search(text) and _is_within_depth(document := tomli.loads(text), DEPTH_MAX):
-            return document
+            return {name: _without_secrets(table) for name, table in document.items()}
     except tomli.TOMLDecodeError as exc:
         raise ConfigError([f"{source}:{exc.lineno}: {_explain_syntax_error(exc)}"]) from None
     except ValueError:
@@ -246,6 +247,18 @@ def _parse_toml(text: str, source: str) -> dict[str, Any]:
     except RecursionError:
         pass
     raise ConfigError([f"{source}: is not a configuration: it is nested too deeply, beyond {DEPTH_MAX} levels"])
+
+
+def _without_secrets(value: object) -> object:
+    """No setting holds a secret, and errors repeat values: so drop a private key that stands in place of its path."""
+    match value:
+        case str():
+            return without_certain_secrets(value)
+        case list():
+            return [_without_secrets(item) for item in value]
+        case dict():
+            return {key: _without_secrets(item) for key, item in value.items()}
+    return value
 
 
 def _is_within_depth(value: object, levels: int) -> bool:

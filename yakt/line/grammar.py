@@ -17,6 +17,7 @@ from yakt.line.connection_commands import Auth, ConnectionCommand, Hello, Quit, 
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
 from yakt.line.replies import format_end, format_reply, parse_reply
+from yakt.line.secrets import decoy_of, shared_refusal
 from yakt.line.typography import with_plain_characters
 from yakt.line.words import LINE_SIZE_MAX, TAG, SplitError, SplitLine, decode, split
 from yakt.metadata.answers import Result, Value
@@ -233,7 +234,16 @@ def _parse_unusual(line: bytes, origin: Origin) -> ParsedLine | None:
         again = _parse_text(plain, origin)
         if again is None or not isinstance(again.request, RefusedError):
             return again
-    return _refused(parsed.tag, _with_cause(parsed.request, plain), len(line))
+    refusal = _without_secrets(parsed.request, text)
+    return _refused(parsed.tag, _with_cause(refusal, plain), len(line))
+
+
+def _without_secrets(refusal: RefusedError, text: str) -> RefusedError:
+    decoy = decoy_of(text)
+    if decoy == text:
+        return refusal
+    parsed = _parse_text(decoy, NO_ORIGIN)
+    return shared_refusal(refusal, None if parsed is None else parsed.request)
 
 
 def _parse_text(text: str, origin: Origin) -> ParsedLine | None:

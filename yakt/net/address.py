@@ -20,6 +20,7 @@ class Address(NamedTuple):
     @classmethod
     def parse(cls, text: str) -> "Address":
         """Parse `host:port`, or `[::1]:7101` for IPv6. Raises ValueError, whose message says what is wrong."""
+        refuse_login(text)
         scheme, slashes, rest = text.partition("://")
         if slashes:
             meant = ("0.0.0.0" if rest.startswith(":") else "") + rest.split("/")[0]  # Kafka's :9093 is all addresses
@@ -60,6 +61,18 @@ class Address(NamedTuple):
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
+def refuse_login(text: str) -> None:
+    """Raise ValueError, without repeating the text, if an address or a list of them has `USER:PASSWORD@`.
+
+    Call this before splitting a list, because a password may have commas.
+    """
+    if "@" not in text and "=" not in text:
+        return
+    before_host = re.sub(r"(^|,)\s*[0-9]+@", "", text).rpartition("@")[0]
+    if ":" in before_host or "password=" in text.lower():
+        raise ValueError("an address is host:port, without a user or a password")
+
+
 def _is_ipv4(host: str) -> bool:
     """Whether the host is four numbers from 0 to 255, without leading zeros, which some programs read as octal."""
     numbers = host.split(".")
@@ -68,4 +81,5 @@ def _is_ipv4(host: str) -> bool:
 
 def parse_controllers(text: str) -> tuple[Address, ...]:
     """Addresses separated by commas; also the value of controller.quorum.voters, with its ids. Raises ValueError."""
+    refuse_login(text)
     return tuple(dict.fromkeys(Address.parse(re.sub(r"^[0-9]+@", "", one.strip())) for one in text.split(",")))

@@ -75,6 +75,10 @@ class _HistoryWithoutSecrets(FileHistory):
         if not holds_secret(string):
             super().append_string(string)
 
+    def load_history_strings(self) -> Iterable[str]:
+        """Earlier releases have stored some of those lines, and the prompt must not suggest them."""
+        return (string for string in super().load_history_strings() if not holds_secret(string))
+
 
 def _open_history() -> History:
     path = history_path()

@@ -1,30 +1,36 @@
-"""Detects lines that may hold a secret, and so must not be kept in the shell's history. They need not be valid
-commands.
-"""
+"""Decides which lines stay out of the shell's history. They need not be valid commands."""
 
 import re
 
-from yakt.line.common_options import PAGING, SHARED
 from yakt.line.declarations import COMMANDS
-from yakt.metadata.redaction import is_secret
-from yakt.metadata.rows import BROKER_CONFIG
+from yakt.line.grammar import usage_fault
+from yakt.line.secrets import decoy_of
+from yakt.metadata.secret_text import SECRET_WORD, without_certain_secrets
 
-_SECRET_OPTIONS = tuple(f"{one.key}=" for spec in COMMANDS for one in spec.options if one.secret)
-_OPTIONS = frozenset({*PAGING, "say", *(key for options in SHARED.values() for key in options)})
-_KEY = re.compile(r"""(?:^|[\s{,])"?([^\s="{,]+)(?:"?\s*=|"\s*:)""")
-"""Matches the key of `key=value`, or of a member of a JSON object."""
-_ABOUT_BROKERS = re.compile(r"broker/|^\s*(@\S+\s+)?config\s+\S+\s+(?!\s|(topic|group|client-metrics)/)", re.IGNORECASE)
-"""A command about brokers, or about the configs of something whose name is mistyped."""
-_SECRET_NAME = re.compile(r"password|passphrase|secret|jaas|keystore\.key", re.IGNORECASE)
+_HAS_SECRET_KEY = re.compile(rf"{SECRET_WORD}[\w.-]{{0,100}}\s*=|-password")
+_WITHOUT_PASSWORD = (("SCRAM", "LIST"), ("SCRAM", "DELETE"))
+_OTHER_FIRST_WORDS = ("?", "CLUSTER", "YAKT", "-H", "--HELP")
 
 
-def holds_secret(line: str) -> bool:
-    """Whether the line has a password, or a value that the cluster treats as sensitive."""
-    line = line.replace("--config=", "")
-    folded = line.lower()
-    if "-password" in folded or any(option in folded for option in _SECRET_OPTIONS):
+def holds_secret(text: str) -> bool:
+    """Whether a line, or one of several pasted ones, may have a password or a sensitive value."""
+    return any(_line_holds_secret(line) for line in text.splitlines() if line.strip())
+
+
+def _line_holds_secret(line: str) -> bool:
+    if _HAS_SECRET_KEY.search(line) or without_certain_secrets(line) != line:
         return True
-    keys = [key for key in _KEY.findall(line) if key not in _OPTIONS and is_secret(BROKER_CONFIG, key)]
-    if _ABOUT_BROKERS.search(line):
-        return bool(keys)
-    return any(map(_SECRET_NAME.search, keys))
+
+    command = re.sub(r"^[\s#]*(@\S+\s+)?", "", line)
+    words = tuple(command.upper().split()[:2])
+    if words in _WITHOUT_PASSWORD and command.isascii() and usage_fault(command) is None:
+        return False
+    if not words or not _resembles_command(words):
+        return True  # It may be a password that was typed at the wrong prompt.
+
+    command = command.replace("--config=", "")
+    return decoy_of(command) != command
+
+
+def _resembles_command(words: tuple[str, ...]) -> bool:
+    return bool(words[0] in _OTHER_FIRST_WORDS or COMMANDS.find_meant(words[:1]) or COMMANDS.find_meant(words))

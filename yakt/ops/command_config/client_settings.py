@@ -8,13 +8,15 @@ from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
+from yakt.metadata.secret_text import without_secrets
 from yakt.net.pem_files import CredentialsError
 from yakt.ops.command_config.config_providers import provided
 from yakt.ops.command_config.jaas_file import warn_of_system_properties
 from yakt.ops.command_config.key_stores import java_truststore, tls_context
 from yakt.ops.command_config.logins import login_of
 from yakt.ops.command_config.options import Options
-from yakt.storage.properties import parse, read_file
+from yakt.ops.garbled_properties import parse_without_stray_secrets
+from yakt.storage.properties import read_file
 
 _PROTOCOL = "security.protocol"
 _OF_TLS = ("ssl.", "enable.ssl.")
@@ -66,7 +68,7 @@ def load_client_settings(path: Path) -> ClientSettings:
         _warn_of_likely_mistakes(path, properties)
         return _settings(path, properties, protocol)
     except (ValueError, CredentialsError) as exc:
-        raise YaktError(f"{path}: {exc}") from None
+        raise YaktError(f"{without_secrets(str(path))}: {exc}") from None
 
 
 def _settings(path: Path, properties: Mapping[str, str], protocol: str) -> ClientSettings:
@@ -111,8 +113,8 @@ def _read(path: Path) -> dict[str, str]:
     """Parse the properties by the rules of the program that they were written for: Kafka's tools, or kcat."""
     file = read_file(path)
     if _KEY_OF_LIBRDKAFKA.search(file.data):
-        return parse(_LITERAL_LINE.sub(_with_literal_backslashes, file.as_utf_8()))
-    properties = parse(file.as_java_reads_it())
+        return parse_without_stray_secrets(_LITERAL_LINE.sub(_with_literal_backslashes, file.as_utf_8()))
+    properties = parse_without_stray_secrets(file.as_java_reads_it())
     for key, value in properties.items():
         if key.startswith(("sasl.", "ssl.")) and _looks_like_utf_8(value):
             logger.warning(

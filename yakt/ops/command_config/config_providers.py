@@ -33,9 +33,22 @@ def provided(properties: Mapping[str, str], key: str) -> str:
                 raise ValueError(f"its provider is not declared: add {name} to config.providers, and the line {line}")
             return _look_up(provider.removeprefix(_PACKAGE), path, wanted)
         except ValueError as exc:
+            if not _is_plain_reference(provider.removeprefix(_PACKAGE) or _USUAL.get(name, ""), path, wanted):
+                raise ValueError(
+                    f"{key} has a placeholder that cannot be resolved, and is not shown because it may contain a "
+                    "secret. Kafka has no defaults in placeholders: write ${env:NAME} or ${file:PATH:KEY}, and declare "
+                    "the provider in config.providers"
+                ) from None
             raise ValueError(f"{key} has {found[0][:200]}, but {exc}") from None
 
     return _PLACEHOLDER.sub(replace, properties[key]).strip(JAVA_BLANKS)
+
+
+def _is_plain_reference(provider: str, path: str, key: str) -> bool:
+    """Whether a placeholder only names where a value is. Shells and templates allow a default: `${env:PW:-secret}`."""
+    if provider == _USUAL["env"]:
+        return not path and re.fullmatch(r"[A-Z0-9_]*|[a-z_]*", key) is not None
+    return re.fullmatch(r"(\w[\w./-]*)?", key) is not None
 
 
 def _look_up(provider: str, path: str, key: str) -> str:

@@ -11,6 +11,7 @@ from urllib.parse import unquote, urlsplit
 
 from yakt.kafka.jaas import jaas_options
 from yakt.logger import logger
+from yakt.metadata.secret_text import REDACTED, SECRET_WORD
 from yakt.storage.properties import read_file
 
 JAAS_FILE = "java.security.auth.login.config"
@@ -24,6 +25,8 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
+_NEXT_SECRET = re.compile(rf"(?s)(?<=-D)[\w.]*{SECRET_WORD}.*")
+"""With a comma, or with quotes around several options, a path swallows the password that follows it."""
 _MODULES = {"PLAIN": "Plain", "SCRAM": "Scram", "GSSAPI": "Krb5", "OAUTHBEARER": "OAuthBearer"}
 
 
@@ -35,7 +38,7 @@ def system_properties() -> dict[str, str]:
     except ValueError:  # The scripts take an unmatched quote as an ordinary character.
         words = text.split()
     definitions = (word.removeprefix("-D").partition("=") for word in words if word.startswith("-D"))
-    return {name: value for name, _, value in definitions}
+    return {name: _NEXT_SECRET.sub(REDACTED, value) for name, _, value in definitions}
 
 
 def warn_of_system_properties(pattern: str, instead: str) -> None:

@@ -12,6 +12,7 @@ from pathlib import PurePath
 
 from yakt.metadata.config_keys import split_list
 from yakt.net.address import Address
+from yakt.ops.garbled_properties import logical_lines
 from yakt.storage.format import parse_properties_text
 
 ID_STEP = 3000
@@ -19,8 +20,6 @@ _IDS = 2**31
 _SPECIAL_IN_VALUE = re.compile(r"[^ -~]|\\")
 _NOT_LATIN_1 = re.compile(r"(\\\\)|\\?[^\x00-\xff]")
 """A character that Java cannot read from a file, with any needless backslash before it; or an escaped backslash."""
-_LOGICAL_LINE = re.compile(r"[ \t\f]*[#!].*\n|(?:[^\\\n]|\\[\s\S])*+\n")
-"""A comment, or a property with its continuation lines."""
 
 
 def node_id_for(server_id: int, voters: Collection[int], brokers: Collection[int]) -> int:
@@ -56,8 +55,7 @@ def listener_name(entry: str) -> str:
 def broker_file(server_file: str, nodes: Mapping[int, Address]) -> bytes:
     """The text of a server's properties, changed for a broker of these nodes. Other lines and comments are kept."""
     changes = _broker_changes(parse_properties_text(server_file), nodes)
-    text = re.sub(r"\r\n?", "\n", server_file) + "\n\n"  # The empty line ends a continuation at the end of the file.
-    lines = [line for line in _LOGICAL_LINE.findall(text) if changes.keys().isdisjoint(parse_properties_text(line))]
+    lines = [line for _, line in logical_lines(server_file) if changes.keys().isdisjoint(parse_properties_text(line))]
     lines.append(
         "# Changed by yakt example-config: this server is only a broker, and its controllers are YAKt nodes.\n"
     )

@@ -14,13 +14,13 @@ import attrs
 
 from yakt.errors import ConfigError
 from yakt.image.access import AccessRules
-from yakt.kafka.jaas import jaas_options
 from yakt.metadata.broker_properties import PROPERTIES, parse_properties
 from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX, split_list
 from yakt.metadata.rows import PROTOCOLS
 from yakt.net.address import Address
 from yakt.net.pem_files import pkcs12_command
 from yakt.net.principal_rules import check_rules
+from yakt.ops.garbled_properties import jaas_without_stray_secrets
 from yakt.ops.setup import property_advice
 from yakt.ops.setup.combined import node_id_for
 from yakt.ops.setup.property_advice import FOR_BROKERS, IN_A_COPY, NOTHING_TO_DO, TO_ACCEPT
@@ -449,7 +449,7 @@ class Translation:
             )
         for mechanism in dict.fromkeys((*enabled, self.mechanism)):
             key = f"listener.name.{self.listener.lower()}.{mechanism.lower()}.sasl.jaas.config"
-            options = jaas_options(self._take(key))
+            options = jaas_without_stray_secrets(self._take(key))
             if mechanism == self.mechanism:
                 self.user = options.get("username", "")
                 self.password = options.get("password", "")

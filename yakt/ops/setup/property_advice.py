@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from yakt.metadata.broker_keys import HARMLESS_KEYS
+from yakt.ops.garbled_properties import is_unnamed
 
 NOTHING_TO_DO = "nothing to do"
 """How advice starts if the property does not affect the migration."""
@@ -107,6 +108,8 @@ def platform_warnings(properties: Mapping[str, str]) -> Iterator[str]:
 
 def advice_for(key: str) -> str:
     """Advice for a property that is neither converted nor an obstacle."""
+    if is_unnamed(key):
+        return "Kafka does not define it, and it may be part of a secret: check the # and \\ in the lines before it"
     _, name = _split(key)
     for pattern, advice in _ADVICE.items():
         if re.fullmatch(pattern, name):

@@ -1,0 +1,116 @@
+"""Keeps secrets out of the errors about a typed command, however that command is garbled. Pure.
+
+A garbled command has no reliable structure, so everything after the first sign of a secret is doubtful, except for
+the words that YAKt itself defines. A refused command is read a second time as its *decoy*, in which the doubtful
+characters are exchanged. The error keeps only the words that both readings have produced. Those do not come from the
+secret, so a new message needs no care of its own, even if it shortens or escapes what it quotes.
+"""
+
+import re
+import string
+
+from yakt.errors import RefusedError
+from yakt.line.common_options import keys_of
+from yakt.line.declarations import COMMANDS
+from yakt.line.registry import find_similar
+from yakt.metadata.garbled_configs import is_known_key
+from yakt.metadata.redaction import is_secret
+from yakt.metadata.rows import BROKER_CONFIG
+from yakt.metadata.secret_text import PRIVATE_KEY, REDACTED, SECRET_KEY, SECRET_WORD, URL_WITH_PASSWORD
+
+_OPTIONS = frozenset(key for spec in COMMANDS for key in keys_of(spec)) | {"dry-run", "config", "server"}
+_OPTIONS_WITH_P = "|".join(sorted(key for key in _OPTIONS if key.startswith("p")))
+_SIGNS = (
+    SECRET_KEY,
+    rf'{SECRET_WORD}(?="?\s*+=|"\s*+:)',  # a key, in a line or in JSON
+    rf"(?<!\S)--?(?:{SECRET_WORD}|pass\b|pw\b)",  # the flags of other programs
+    rf"(?<!\S)-(?!{_OPTIONS_WITH_P})p",  # -pPASSWORD, but not -partitions
+    URL_WITH_PASSWORD,
+    PRIVATE_KEY,
+)
+_SIGN = re.compile("|".join(_SIGNS))
+_HEAD = re.compile(r"\s*+(?:@\S+\s+)?\W*+(?:yakt\s+)?(?P<noun>[A-Za-z]*)(?:\s+(?P<verb>[a-z]+|[A-Z]+)(?!\S))?")
+_LIKE_PASSWORD = re.compile(r"\s*(?=[^\s@]\S{7})(?=\S*(?:[0-9]|[a-z][A-Z]))")
+_OF_BROKERS = re.compile(r"broker/|^\s*(@\S+\s+)?config\s+\S+\s+(?!\s|(topic|group|client-metrics)/)", re.IGNORECASE)
+"""A command about brokers, or about the configs of something whose name is mistyped."""
+_CONFIG_NAME = re.compile(r"""(?<![\w./=-])[a-z][\w-]*+(?:\.[\w.-]++|(?="?\s*+=))""")
+_PIECE = re.compile(r"\\[a-z]|(?P<name>[\w.-]++)(?P<value>=[\w.-]*+(?!\S))?|\S")
+_FLAG = re.compile(r"--[a-z][a-z-]*|-[a-z]")
+_PAIRS = string.ascii_letters + string.digits + "!?$%&*+~^|()<>;`"
+_EXCHANGED = {character: _PAIRS[place ^ 1] for place, character in enumerate(_PAIRS)}
+"""Neighbours change places, so a decoy has the same syntax: even a hexadecimal digit remains one."""
+
+
+def decoy_of(line: str) -> str:
+    """A line of the same length, in which whatever may be a secret is different. Without any, the line itself."""
+    starts = (_after_sign(line), _after_login_command(line), _after_secret_config(line))
+    start = min((one for one in starts if one is not None), default=len(line))
+    return line[:start] + _PIECE.sub(_exchanged_piece, line[start:])
+
+
+def _after_sign(line: str) -> int | None:
+    found = _LIKE_PASSWORD.match(line) or _SIGN.search(line)  # A password or a key may be pasted as a command.
+    return None if found is None else found.end()
+
+
+def _after_login_command(line: str) -> int | None:
+    """Any argument of these commands may be the password, because people leave out its key, or change the order."""
+    head = _HEAD.match(line)
+    assert head is not None  # All its parts are optional.
+    noun = find_similar(head["noun"].lower(), ("auth", "authenticate", "login", "scram"))
+    if noun is None:
+        return None
+    return head.end() if noun == "scram" else head.end("noun")
+
+
+def _after_secret_config(line: str) -> int | None:
+    if _OF_BROKERS.search(line):
+        for name in _CONFIG_NAME.finditer(line):
+            if name[0] not in _OPTIONS and is_secret(BROKER_CONFIG, name[0]):
+                return name.end() if name[0].islower() else name.start()  # The equals sign may be missing.
+    return None
+
+
+def _exchanged_piece(piece: re.Match[str]) -> str:
+    """Options, flags, the names of configs and escapes stay: otherwise the decoy would have faults of its own."""
+    if piece[0].startswith("\\"):
+        return piece[0]
+
+    name = piece["name"] or ""
+    is_option = name in _OPTIONS and piece.string.startswith("=", piece.end(1))
+    if is_option and not re.search(SECRET_WORD, name):
+        return piece[0]
+    if is_option or _FLAG.fullmatch(name) or is_known_key("broker", name):
+        return name + _exchanged(piece["value"] or "")
+    return _exchanged(piece[0])
+
+
+def _exchanged(text: str) -> str:
+    return "".join(_EXCHANGED.get(one) or (chr(ord(one) ^ 1) if one.isalnum() else one) for one in text)
+
+
+def shared_words(message: str, for_decoy: str) -> str:
+    """A message about a line, with `REDACTED` for the words that the message about its decoy lacks."""
+    public = set(for_decoy.split(" "))
+    words: list[str] = []
+    for word in message.split(" "):
+        if word in public:
+            words.append(word)
+        elif words[-1:] != [REDACTED]:
+            words.append(REDACTED)
+    if words == [REDACTED]:
+        return "the command is invalid, in a part that is not shown because it may be a secret: check its quotes"
+    return " ".join(words)
+
+
+def shared_refusal(refusal: RefusedError, for_decoy: object) -> RefusedError:
+    """The refusal of a line, with only what it has in common with the result of parsing its decoy."""
+    other = for_decoy if isinstance(for_decoy, RefusedError) else RefusedError(refusal.code, "")
+    details = {
+        key: value if isinstance(value, int) or other.details.get(key) == value else REDACTED
+        for key, value in refusal.details.items()
+    }
+    if details.get("did-you-mean") == REDACTED:
+        del details["did-you-mean"]
+    hint = refusal.hint if refusal.hint == other.hint else "HELP"
+    return RefusedError(refusal.code, shared_words(refusal.message, other.message), hint=hint, details=details)
