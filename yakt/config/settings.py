@@ -10,6 +10,7 @@ import attrs
 
 from yakt.ids import NodeId
 from yakt.metadata.demotion import Sign
+from yakt.metadata.kafka_releases import RELEASE_PATTERN, RELEASE_WORDS
 from yakt.metadata.policies import TopicPolicy
 from yakt.net.address import Address
 from yakt.net.certificates import PrincipalRule
@@ -33,6 +34,7 @@ class Form:
 
 
 _ClusterId: TypeAlias = Annotated[str, Form(r"[A-Za-z0-9_-]{1,22}", "1 to 22 characters of A-Z, a-z, 0-9, _ and -")]
+_ReleaseVersion: TypeAlias = Annotated[str, Form(RELEASE_PATTERN, f"choose {RELEASE_WORDS}")]
 _Milliseconds: TypeAlias = Annotated[int, Between(100, 2**63 - 1, "ms")]
 _LongMilliseconds: TypeAlias = Annotated[int, Between(1000, 2**63 - 1, "ms")]
 _Bytes: TypeAlias = Annotated[int, Between(4096, 2**63 - 1, "bytes")]
@@ -73,6 +75,8 @@ class ClusterConfig:
 
     id: _ClusterId
     voters: tuple[VoterAddress, ...]
+    release_version: _ReleaseVersion = ""
+    """The Kafka release at whose feature levels a new cluster starts; "" if it is not set."""
 
 
 @attrs.frozen

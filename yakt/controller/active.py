@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from yakt.controller.auto_demotion import AutoDemoter
 from yakt.controller.background import BackgroundWork
+from yakt.controller.bootstrap import bootstrap_records
 from yakt.controller.crashes import CrashDetector
 from yakt.controller.decide import with_policies
 from yakt.controller.decision import Decision, DecisionContext, QuorumRecords, QuorumView
@@ -42,10 +43,9 @@ from yakt.image.tables import Change
 from yakt.metadata import codec
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.commands import AddVoter, Batch, HeartbeatBroker, RegisterBroker, RegisterKafkaBroker, RemoveVoter
-from yakt.metadata.features import METADATA_LEVEL, METADATA_VERSION
+from yakt.metadata.features import METADATA_VERSION
 from yakt.metadata.records import (
     AbortTransactionRecord,
-    FeatureLevelRecord,
     NoOpRecord,
     Record,
     RegisterControllerRecord,
@@ -136,15 +136,14 @@ class ActiveController:
         self._write_first_records()
 
     def _write_first_records(self) -> None:
-        """Abort any transaction that the last leader left open, and set a new cluster's metadata.version (as Kafka's
+        """Abort any transaction that the last leader left open, and bootstrap a new cluster (as Kafka's
         ActivationRecordsGenerator does).
         """
         if self.image.transaction is not None:
             abort = AbortTransactionRecord("Controller failover")
             self._writer.write_own([abort], "the previous controller left a transaction open")
         if self.delta.features.get(METADATA_VERSION) is None:
-            level = FeatureLevelRecord(METADATA_VERSION, METADATA_LEVEL)
-            self._writer.write_own([level], "the first record of a new cluster")
+            self._writer.write_own(bootstrap_records(self._context.settings), "the first record of a new cluster")
 
     @property
     def end_offset(self) -> Offset:

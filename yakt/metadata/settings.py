@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 import attrs
 
+from yakt.metadata.kafka_releases import KafkaRelease
 from yakt.metadata.policies import TopicPolicy
 
 
@@ -16,6 +17,8 @@ class ControllerSettings:
     controller_ids: frozenset[int] = frozenset()
     listener_name: str = ""
     """The name under which brokers look for the nodes; "" keeps what the log has."""
+    release: KafkaRelease | None = None
+    """The release at whose feature levels a new cluster starts."""
     default_partitions: int = 1
     default_replication: int = 1
     min_insync_replicas: int = 1

@@ -9,6 +9,7 @@ from yakt.config.settings import RETENTION_BYTES, Config, LogConfig
 from yakt.ids import NodeId
 from yakt.image.access import AccessRules
 from yakt.metadata.broker_properties import parse_properties
+from yakt.metadata.kafka_releases import parse_release
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
@@ -75,6 +76,7 @@ def controller_settings(config: Config) -> ControllerSettings:
         node_id=config.node.id,
         listener_name="" if config.kafka is None else config.kafka.listener_name,
         controller_ids=frozenset(voter.id for voter in config.cluster.voters),
+        release=parse_release(config.cluster.release_version) if config.cluster.release_version else None,
         default_partitions=config.controller.default_partitions,
         default_replication=config.controller.default_replication,
         min_insync_replicas=config.controller.min_insync_replicas,
