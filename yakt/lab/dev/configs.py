@@ -158,6 +158,16 @@ def format_config(config: Config) -> str:
     return "\n".join(_format_table(name, table, has_tls=config.tls is not None) for name, table in tables.items())
 
 
+_OPTIONAL_KEYS = (
+    "allow_without_acl",
+    "first_password_file",
+    "first_user",
+    "listener_name",
+    "names",
+    "release_version",
+    "retention_bytes",
+)
+"""Keys that are left out while they are not set."""
 _NEWER_CONTROLLER_KEYS = (
     "broker_properties",
     "demote_brokers_on",
@@ -174,7 +184,7 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
     items: dict[str, object] = attrs.asdict(table, recurse=False)
     if items.pop("has_sasl", False):
         items["protocol"] = table.security_protocol
-    for key in ("listener_name", "names", "first_user", "first_password_file", "allow_without_acl", "retention_bytes"):
+    for key in _OPTIONAL_KEYS:
         if not items.get(key, True):
             del items[key]
     for key in _NEWER_CONTROLLER_KEYS:
@@ -225,6 +235,7 @@ def _numbered(conf: Sequence[Config], nodes: int, base_port: int) -> list[Config
     cluster = ClusterConfig(
         conf[0].cluster.id if conf else _CLUSTER_ID,
         tuple(VoterAddress(NodeId(number), listener("peer", number).listen) for number in numbers),
+        conf[0].cluster.release_version if conf else "",
     )
     made = []
     for number in numbers:
