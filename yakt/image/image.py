@@ -245,14 +245,19 @@ class MetadataImage(State):
     def replay_on(self, state: State, base_offset: int, records: Sequence[Record], values: Sequence[bytes]) -> None:
         """Apply committed records to `state`: this image, or a delta over it, which keeps a large batch from readers
         until it is whole. The first record is at `base_offset`. Raises ReplayError, which names the offset."""
+        # A snapshot of Kafka's may lack optional configs, which later comparisons of hashes must allow for.
         if self.hash_check.is_from_kafka and self.hash_check.missing != 0:
             self.hash_check.note_records(base_offset, records)
+
+        # A run is a sequence of records of one type. Reading a record from it takes its offset from this counter.
         offsets = count(base_offset)
         for kind, run in runs(records, offsets, values):
             try:
                 if state.transaction is None and kind in REPLAY:
                     REPLAY[kind](state, self._untagged(state, run))
                     continue
+
+                # The records of a transaction are held back until its end (KIP-868).
                 for record, offset, _ in run:
                     if state.transaction is not None:
                         self._replay_in_transaction(state, state.transaction, offset, record)
@@ -263,16 +268,21 @@ class MetadataImage(State):
                     else:
                         raise ReplayError("no transaction is open")
             except (ReplayError, CodecError) as exc:
-                failed = next(offsets) - 1
+                failed_offset = next(offsets) - 1
                 if not self.is_lenient:
-                    raise ReplayError(f"offset {failed}, {kind.__name__}: {exc}") from exc
+                    raise ReplayError(f"offset {failed_offset}, {kind.__name__}: {exc}") from exc
+
+                # Skip the record. A run cannot be resumed, so the rest of the batch is replayed one record at a time.
                 self.skipped += 1
-                for place in range(failed + 1 - base_offset, len(records)):
-                    self.replay_on(state, base_offset + place, (records[place],), ())
+                for index in range(failed_offset + 1 - base_offset, len(records)):
+                    self.replay_on(state, base_offset + index, (records[index],), ())
                 return
 
     def _untagged(self, state: State, run: Run) -> Run:
-        """Take note of the tagged fields that Kafka does not define, and pass on no value that has them."""
+        """Take note of the tagged fields that Kafka does not define, and pass on no value that has them.
+
+        Values only serve to compute hashes, which leave those fields out. For None, the table encodes the row itself.
+        """
         for record, offset, value in run:
             if not record.tags:
                 yield record, offset, value
@@ -280,6 +290,7 @@ class MetadataImage(State):
                 self._take_tags(state, offset, record)
                 yield record, offset, None
             else:
+                # The only tag is an origin that was decoded before. It marks the first record of an operation.
                 state.operation_offset = offset
                 # Without the origin, the value ends with the number of its tagged fields, which is 0.
                 yield record, offset, value[:-size] + b"\0" if value and type(record) in _WITHOUT_OWN_TAGS else None

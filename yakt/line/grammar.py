@@ -47,10 +47,12 @@ def parse(line: bytes, origin: Origin = NO_ORIGIN) -> ParsedLine | None:
 
     `origin` is what the connection knows of the client.
     """
+    # Try the fast parsers first. They explain no errors, and leave every line that they cannot read to the slow one.
     if len(line) <= LINE_SIZE_MAX:
         if line.translate(_PLAIN) == line:
             parsed: list[ParsedLine] = []
-            if parse_plain((line.decode(),), origin, parsed)[1] is None:
+            _, unread_line = parse_plain((line.decode(),), origin, parsed)
+            if unread_line is None:
                 return parsed[0]
         elif line.translate(_PLAIN_OR_LIST) == line:
             try:
@@ -75,11 +77,14 @@ def parse_plain(lines: Iterable[str], origin: Origin, parsed: MutableSequence[Pa
     for line in lines:
         words = line.split(" ")
         try:
+            # The first word starts the name of a command, or else must be a tag.
             form = _plain_forms.get(words[0])
             tag = ""
             if form is None:
                 tag = _take_tag(words)
                 form = _plain_forms[words[0]]
+
+            # A name of two words, such as CONFIG SET, needs a second lookup. The first item of a form is its reader.
             read = form[words[1]][0] if type(form) is dict else form[0]  # type: ignore[index]
             own_size = len(line) + WORD_SIZE * len(words)
             parsed.append(ParsedLine(tag, read(words, origin), own_size))  # type: ignore[operator]
