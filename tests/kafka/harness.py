@@ -18,6 +18,7 @@ import trio.testing
 from tests.node.cluster import CLUSTER_ID, Cluster, Node
 from tests.storage.fake_files import FakeFiles
 from yakt.ids import NodeId, Offset
+from yakt.image.effective_configs import static_configs
 from yakt.image.image import MetadataImage
 from yakt.kafka import codec
 from yakt.kafka.apis import ENVELOPE, Api
@@ -187,6 +188,7 @@ class KafkaServer:
             cluster_id=self.cluster_id,
             find_address=self.find_address,
             authorizer=self.authorizer,
+            static_configs=static_configs(self.node.settings),
             has_sasl=self.has_sasl,
             catching_up=self.catching_up,
             brokers_by_user=self.brokers_by_user,

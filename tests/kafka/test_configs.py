@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.kafka.harness import KafkaServer
+from tests.kafka.harness import KafkaServer, running_server
+from tests.node.cluster import parse
 from yakt.kafka import apis
 from yakt.kafka.messages import configs, topics
 from yakt.metadata import commands as c
@@ -151,3 +152,32 @@ async def test_an_unusable_broker_config_is_refused_when_no_broker_has_forwarded
     assert (changed.error_code, replaced.error_code) == (40, 40)
     assert changed.error_message == "Invalid value 60d for configuration log.retention.ms: Not a number of type LONG"
     assert server.service.applied_end_offset == since
+
+
+async def test_defaults_come_from_the_nodes_file_unless_the_log_has_others():
+    properties = {
+        "log.retention.minutes": "2",
+        "log.retention.bytes": "5",
+        "group.consumer.session.timeout.ms": "50000",
+    }
+    async with running_server(min_insync_replicas=2, broker_properties=properties) as server:
+        client = await server.connect()
+        await server.service.submit(parse("BROKER REGISTER 11 host=b port=9092 alive=true"))
+        await server.service.submit(parse("CONFIG SET broker/ log.retention.bytes=7 log.retention.minutes=9"))
+        creation = topics.CreateTopicsRequest((topics.CreatableTopic("t", 1, 1),))
+        created = await client.ask(apis.CREATE_TOPICS, 7, creation)
+        resources = (configs.DescribeConfigsResource(2, "t"), configs.DescribeConfigsResource(4, "1"))
+        described = await client.ask(apis.DESCRIBE_CONFIGS, 4, configs.DescribeConfigsRequest(resources))
+
+    of_creation, of_topic, of_controller = (
+        {one.name: (one.value, one.config_source) for one in result.configs if one.config_source != 5}
+        for result in (*created.topics, *described.results)
+    )
+    assert of_creation == {"min.insync.replicas": ("2", 4), "retention.ms": ("120000", 4), "retention.bytes": ("7", 3)}
+    assert of_topic == of_creation
+    assert of_controller == {
+        "min.insync.replicas": ("2", 4),
+        "log.retention.minutes": ("2", 4),  # This one cannot change at run time.
+        "log.retention.bytes": ("7", 3),
+        "group.consumer.session.timeout.ms": ("50000", 4),
+    }

@@ -44,6 +44,21 @@ def effective_topic_config(state: State, node_id: int, topic: str, key: str) -> 
     return EffectiveConfig(TOPIC_KEYS[key].default, ConfigSource.DEFAULT)
 
 
+def static_configs(settings: ControllerSettings) -> dict[str, str]:
+    """The properties that a Kafka controller with these settings would have in its file, without Kafka's defaults."""
+    values_and_defaults = {
+        MIN_INSYNC_REPLICAS: (settings.min_insync_replicas, 1),
+        UNCLEAN_ELECTION: (settings.unclean_leader_election, False),
+        "num.partitions": (settings.default_partitions, 1),
+        "default.replication.factor": (settings.default_replication, 1),
+        "delete.topic.enable": (settings.topic_deletion, True),
+        "remote.log.storage.system.enable": (settings.tiered_storage, False),
+        "broker.session.timeout.ms": (settings.broker_session_timeout_ms, 9000),
+    }
+    changed = {name: str(value).lower() for name, (value, default) in values_and_defaults.items() if value != default}
+    return {**settings.broker_properties, **changed}
+
+
 def is_unclean_election_allowed(state: State, settings: ControllerSettings, topic: str) -> bool:
     """Whether a replica that is out of sync may lead the topic's partitions if no replica in sync can."""
     found = effective_topic_config(state, settings.node_id, topic, UNCLEAN_ELECTION)

@@ -14,7 +14,9 @@ from yakt.kafka.request_context import Caller, RequestContext
 from yakt.metadata import acls as a
 from yakt.metadata import commands, rows
 from yakt.metadata.answers import Result
+from yakt.metadata.broker_configs import why_ignored
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
+from yakt.metadata.broker_properties import defaults_of
 from yakt.metadata.commands import ConfigChange
 from yakt.metadata.config_keys import TOPIC_KEYS
 from yakt.metadata.entities import Entity
@@ -133,7 +135,7 @@ def _change(config: wire.IncrementalAlterConfig) -> ConfigChange:
 
 
 def describe_configs(request: wire.DescribeConfigsRequest, context: RequestContext) -> wire.DescribeConfigsResponse:
-    """The configs that are set and, for topics, the defaults of all others.
+    """The configs that are set, and those that a topic or this controller inherits.
 
     A resource that is named several times is described once: otherwise a small request could have a very large
     response.
@@ -161,6 +163,8 @@ def _described(resource: wire.DescribeConfigsResource, context: RequestContext) 
     found = {key: (value, source) for key, value in context.image.configs_set(resource_type, name).items()}
     if resource_type == TOPIC_CONFIG:
         found = KAFKA_DEFAULTS | changed_defaults(context) | found
+    elif resource_type == BROKER_CONFIG and not is_cluster_default:
+        found = _inherited_by_controller(context) | found
     keys = resource.configuration_keys
     return wire.DescribeConfigsResult(
         ErrorCode.NONE,
@@ -176,11 +180,26 @@ def _described(resource: wire.DescribeConfigsResource, context: RequestContext) 
 
 
 def changed_defaults(context: RequestContext) -> dict[str, tuple[str, int]]:
-    """The value and `ConfigSource` of each topic config for which this cluster has set a default of its own."""
+    """The value and `ConfigSource` of each topic config whose default is changed by this node's file or by the log."""
+    static = context.static_configs
+    in_file = {_TOPIC_SYNONYMS[key]: value for key, value in static.items() if key in _TOPIC_SYNONYMS}
+    in_file |= defaults_of(static, {})  # This converts a retention in hours or minutes.
+    defaults = {name: (value, int(ConfigSource.STATIC)) for name, value in in_file.items() if name in KAFKA_DEFAULTS}
+
+    # Dynamic configs take precedence over the file.
     image = context.image
     keys = image.configs_set(BROKER_CONFIG, "") | image.configs_set(BROKER_CONFIG, str(context.node_id))
     names = [_TOPIC_SYNONYMS[key] for key in keys if key in _TOPIC_SYNONYMS]
-    return {name: effective_topic_config(image, context.node_id, "", name) for name in names}
+    return defaults | {name: effective_topic_config(image, context.node_id, "", name) for name in names}
+
+
+def _inherited_by_controller(context: RequestContext) -> dict[str, tuple[str, int]]:
+    """The value and `ConfigSource` of each config that this controller has from its file or from the cluster."""
+    inherited = {key: (value, int(ConfigSource.STATIC)) for key, value in context.static_configs.items()}
+    for key, value in context.image.configs_set(BROKER_CONFIG, "").items():
+        if why_ignored(key, is_for_all=True) is None:
+            inherited[key] = (value, ConfigSource.CLUSTER)
+    return inherited
 
 
 def _described_config(resource_type: int, key: str, value: str, source: int) -> wire.DescribedConfig:

@@ -3,7 +3,7 @@ frames or sockets.
 """
 
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Protocol, TypeVar
 
 import attrs
@@ -78,6 +78,7 @@ class DispatcherSettings:
     authorizer: Authorizer | None = None
     has_sasl: bool = False
     topic_deletion: bool = True
+    static_configs: Mapping[str, str] = attrs.Factory(dict)
     catching_up: "set[Dispatcher]" = attrs.Factory(set)
     """The dispatchers whose broker had not caught up at its last heartbeat."""
     brokers_by_user: BrokersByUser = attrs.Factory(dict)
@@ -311,6 +312,7 @@ class Dispatcher:
             wall_ms=time.time_ns() // 1_000_000,
             viewer=self._viewer(caller),
             topic_deletion=settings.topic_deletion,
+            static_configs=settings.static_configs,
         )
 
     async def _open(self, request: wire.EnvelopeRequest) -> wire.EnvelopeResponse:

@@ -1,6 +1,6 @@
 """What a handler knows besides the request itself: who sent it, and the state of this node."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import TypeAlias
 
@@ -66,3 +66,5 @@ class RequestContext(msgspec.Struct, frozen=True, kw_only=True):
     """What the caller may do."""
     topic_deletion: bool = True
     """Kafka's delete.topic.enable."""
+    static_configs: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The settings of this node, under the names of Kafka's properties."""

@@ -6,6 +6,7 @@ import trio
 from yakt.config.exposure import enforces_acls
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
+from yakt.image.effective_configs import static_configs
 from yakt.kafka import listener as kafka
 from yakt.kafka.authorization import Authorizer
 from yakt.kafka.dispatch import DispatcherSettings
@@ -35,6 +36,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         find_address=find_address,
         authorizer=Authorizer(access_rules(config), is_required) if has_acls else None,
         topic_deletion=config.controller.topic_deletion,
+        static_configs=static_configs(controller_settings(config)),
         has_sasl=config.kafka.has_sasl,
     )
     limits = kafka.KafkaLimits(
