@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from yakt.controller.auto_demotion import AutoDemoter
 from yakt.controller.background import BackgroundWork
-from yakt.controller.bootstrap import bootstrap_records
+from yakt.controller.bootstrap import plan_bootstrap
 from yakt.controller.crashes import CrashDetector
 from yakt.controller.decide import with_policies
 from yakt.controller.decision import Decision, DecisionContext, QuorumRecords, QuorumView
@@ -84,7 +84,10 @@ LargeCommand: TypeAlias = Generator[None, None, CommandOutcome]
 
 
 class ActiveController:
-    """Decides while this node leads `epoch`. `next_offset` is the end of the log when the leadership starts."""
+    """Decides while this node leads `epoch`. `next_offset` is the end of the log when the leadership starts.
+
+    `bootstrap` returns the first records, and is called only for a new cluster. By default, `settings` decide them.
+    """
 
     def __init__(
         self,
@@ -97,6 +100,7 @@ class ActiveController:
         new_uuid: Callable[[], Uuid],
         random: Callable[[], float],
         quorum: QuorumView | None = None,
+        bootstrap: Callable[[], list[Record]] | None = None,
     ) -> None:
         self.image = image
         self.epoch = epoch
@@ -133,9 +137,9 @@ class ActiveController:
         self._observed_until = Instant(-math.inf)
         open_sessions(image, self._context)
         self._demoter.detector.inherit(now)
-        self._write_first_records()
+        self._write_first_records(bootstrap)
 
-    def _write_first_records(self) -> None:
+    def _write_first_records(self, bootstrap: Callable[[], list[Record]] | None) -> None:
         """Abort any transaction that the last leader left open, and bootstrap a new cluster (as Kafka's
         ActivationRecordsGenerator does).
         """
@@ -143,7 +147,8 @@ class ActiveController:
             abort = AbortTransactionRecord("Controller failover")
             self._writer.write_own([abort], "the previous controller left a transaction open")
         if self.delta.features.get(METADATA_VERSION) is None:
-            self._writer.write_own(bootstrap_records(self._context.settings), "the first record of a new cluster")
+            records = plan_bootstrap(self._context.settings).records if bootstrap is None else bootstrap()
+            self._writer.write_own(records, "the first record of a new cluster")
 
     @property
     def end_offset(self) -> Offset:

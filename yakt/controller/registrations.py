@@ -21,7 +21,7 @@ from yakt.metadata import errors
 from yakt.metadata.by_hand import incarnation_by_hand
 from yakt.metadata.commands import ChangeBroker, RegisterBroker, RegisterKafkaBroker, UnregisterBroker
 from yakt.metadata.directories import directory_of_broker, is_reserved
-from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION, OFF, SUPPORTED, Levels
+from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION, OFF, SUPPORTED, Levels, kafka_release
 from yakt.metadata.limits import is_too_long
 from yakt.metadata.printable import printable
 from yakt.metadata.records import (
@@ -278,13 +278,16 @@ def _check_features(state: State, features: tuple[BrokerFeature, ...]) -> None:
     }
     levels = {row.name: row.level for row in state.features.rows()}
     levels[KRAFT_VERSION] = state.kraft_version
-    for name in sorted({*supported, *levels}):
+
+    # metadata.version comes first, because its level tells the operator which release the broker needs.
+    for name in (METADATA_VERSION, *sorted({*supported, *levels} - {METADATA_VERSION})):
         can, level = supported.get(name, OFF), levels.get(name, 0)
-        if level not in can:
-            raise errors.unsupported_version(
-                f"feature {name} is at level {level}, but the broker supports levels {can.least} to {can.most}",
-                feature=name,
-            )
+        if level in can:
+            continue
+        why = f"feature {name} is at level {level}, but the broker supports levels {can.least} to {can.most}"
+        if name == METADATA_VERSION and level > can.most:
+            why += f": upgrade the broker to Kafka {kafka_release(level)} or later"
+        raise errors.unsupported_version(why, feature=name)
 
 
 def _end_incarnation(

@@ -1,14 +1,13 @@
 """Decides about SCRAM credentials (RFC 5802). The log holds keys derived from passwords, never the passwords."""
 
 import hashlib
-import hmac
 
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.errors import RefusedError
 from yakt.image.state import State
 from yakt.metadata.commands import DeleteScramCredentials, SetScramCredential, UpsertScramCredential
-from yakt.metadata.records import Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord
-from yakt.metadata.scram import HASHES, SCRAM_MECHANISMS, check_credential, no_credential, stored_key_of
+from yakt.metadata.records import Record, RemoveUserScramCredentialRecord
+from yakt.metadata.scram import SCRAM_MECHANISMS, check_credential, credential_of, derive_credential, no_credential
 
 TURN_ITERATIONS_MAX = 65_536
 """The limit on hash iterations for all passwords in one turn: about 40 ms, during which no other client is served."""
@@ -25,15 +24,14 @@ def set_password(state: State, command: SetScramCredential, context: DecisionCon
     # Hashing removes the fixed bits of the UUIDs, which would distinguish this salt from the fake salt of an unknown
     # user.
     salt = hashlib.sha256(context.new_uuid() + context.new_uuid()).digest()
-    hash_name = HASHES[command.mechanism]
-    salted = hashlib.pbkdf2_hmac(hash_name, command.password.encode(), salt, command.iterations)
-    return _upsert(command.user, command.mechanism, salt, salted, command.iterations)
+    return Decision([derive_credential(command, salt)], {})
 
 
 def upsert(state: State, command: UpsertScramCredential, context: DecisionContext) -> Decision:
     """One upsertion of AlterUserScramCredentials."""
     check_credential(command)
-    return _upsert(command.user, command.mechanism, command.salt, command.salted_password, command.iterations)
+    record = credential_of(command.user, command.mechanism, command.salt, command.salted_password, command.iterations)
+    return Decision([record], {})
 
 
 def delete(state: State, command: DeleteScramCredentials, context: DecisionContext) -> Decision:
@@ -57,10 +55,3 @@ def changed_offset(state: State, user: str, mechanism: int | None) -> int | None
 
 def _mechanisms(wanted: int | None) -> list[int]:
     return [number for number in SCRAM_MECHANISMS if wanted in (None, number)]
-
-
-def _upsert(user: str, mechanism: int, salt: bytes, salted_password: bytes, iterations: int) -> Decision:
-    """Keep StoredKey and ServerKey, which are all that a server needs (RFC 5802, section 3)."""
-    stored_key = stored_key_of(salted_password, mechanism)
-    server_key = hmac.digest(salted_password, b"Server Key", HASHES[mechanism])
-    return Decision([UserScramCredentialRecord(user, mechanism, salt, stored_key, server_key, iterations)], {})

@@ -23,6 +23,21 @@ def stored_key_of(salted_password: bytes, mechanism: int) -> bytes:
     return hashlib.new(hash_name, hmac.digest(salted_password, b"Client Key", hash_name)).digest()
 
 
+def credential_of(
+    user: str, mechanism: int, salt: bytes, salted_password: bytes, iterations: int
+) -> UserScramCredentialRecord:
+    """Keep StoredKey and ServerKey, which are all that a server needs (RFC 5802, section 3)."""
+    stored_key = stored_key_of(salted_password, mechanism)
+    server_key = hmac.digest(salted_password, b"Server Key", HASHES[mechanism])
+    return UserScramCredentialRecord(user, mechanism, salt, stored_key, server_key, iterations)
+
+
+def derive_credential(command: SetScramCredential, salt: bytes) -> UserScramCredentialRecord:
+    """The credential for a password. This takes milliseconds."""
+    salted = hashlib.pbkdf2_hmac(HASHES[command.mechanism], command.password.encode(), salt, command.iterations)
+    return credential_of(command.user, command.mechanism, salt, salted, command.iterations)
+
+
 def is_password(password: str, credential: UserScramCredentialRecord) -> bool:
     """Whether the credential was derived from this password. This takes milliseconds: call it in a thread.
 

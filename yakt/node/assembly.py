@@ -17,6 +17,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.recent_changes import CHANGES_MAX
 from yakt.logger import logger
 from yakt.metadata.reasons import Reason
+from yakt.metadata.records import Record
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
@@ -53,11 +54,13 @@ def build_driver(
     endpoints: tuple[Endpoint, ...] = (),
     peer_address: str = "",
     lenient: bool = False,
+    bootstrap: Callable[[], list[Record]] | None = None,
 ) -> Driver:
     """Create a driver from the state that was recovered from the disk. The caller starts it.
 
     `voters` are the configured voters, and `random` returns numbers in [0, 1). `endpoints` are where Kafka's brokers
     reach this node, and `peer_address` is where the other nodes do. `yakt follow` sets `lenient`: see `MetadataImage`.
+    For `bootstrap`, see `ActiveController`.
 
     Raises StorageError if the newest snapshot cannot be loaded, or if this release does not support the log.
     """
@@ -92,6 +95,7 @@ def build_driver(
             new_uuid=new_uuid,
             random=random,
             quorum=VoterPlanner(core),
+            bootstrap=bootstrap,
         )
 
     image = MetadataImage(lenient=lenient)

@@ -2,6 +2,9 @@
 start.
 """
 
+import secrets
+from pathlib import Path
+
 import trio
 
 from yakt.config.exposure import lockout_warning
@@ -11,15 +14,23 @@ from yakt.errors import RefusedError
 from yakt.logger import logger
 from yakt.metadata.answers import Answer
 from yakt.metadata.commands import SetScramCredential
+from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import THIS_NODE, Options, Request
-from yakt.metadata.scram import ITERATIONS_MIN
+from yakt.metadata.scram import ITERATIONS_MIN, derive_credential
 from yakt.node.service import NodeService
 
 PAUSE_S = 1.0
+_SALT_BYTES = 32
 _SCRAM_SHA_256 = 1
 """Only the default mechanism of SCRAM SET is used. A credential for the other mechanism would stay valid after a
 password change.
 """
+
+
+def first_credential(user: str, file: Path) -> UserScramCredentialRecord:
+    """The first user's credential, for a cluster whose first records have other users too. Raises ValueError."""
+    command = SetScramCredential(user, _SCRAM_SHA_256, read_password(file), ITERATIONS_MIN)
+    return derive_credential(command, secrets.token_bytes(_SALT_BYTES))
 
 
 async def set_first_password(config: Config, service: NodeService) -> None:

@@ -21,6 +21,7 @@ from yakt.node.replica.driver import Driver
 from yakt.node.service import NodeService
 from yakt.raft import events
 from yakt.server import memory, service_manager
+from yakt.server.bootstrap import report_unused
 from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.client_listeners import client_listeners, start_listeners
 from yakt.server.environment import ServerEnvironment
@@ -158,6 +159,7 @@ async def _serve(
     log_elections(driver)
     start_supervised(nursery, "leader log", LeaderLog(driver, local.explainer).run)
     start_supervised(nursery, "first password", set_first_password, node.config, service)
+    start_supervised(nursery, "bootstrap settings", report_unused, node.config, service)
     done = start_listeners(node, clients, listeners.clients, nursery)
     memory.begin_serving()
     _announce(node.config, listeners.clients)

@@ -27,6 +27,7 @@ from yakt.peer.messages import Identity
 from yakt.peer.repair_connection import RepairServer
 from yakt.repair.sources import StoreSource, offer_of
 from yakt.server.advertised import advertised_troubles
+from yakt.server.bootstrap import first_records
 from yakt.server.certificates import CertificateKeeper
 from yakt.server.environment import ServerEnvironment
 from yakt.server.listeners import OpenListener, open_listener
@@ -106,6 +107,7 @@ def assemble(
         random=chance,
         endpoints=endpoints_of(identity),
         peer_address=identity.peer,
+        bootstrap=lambda: first_records(config),
     )
     driver.register_controller(registration_of(identity))
     if driver.core.voters.is_in_log:

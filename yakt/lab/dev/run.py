@@ -136,7 +136,8 @@ class DevRun:
         except ProcessError as exc:
             self.report(str(exc))
             return
-        if self.is_new:
+        has_chosen_levels = any(node.config.cluster.release_version for node in self.cluster.nodes.values())
+        if self.is_new and not has_chosen_levels:
             await self._turn_on_features()
         self.say(_describe_brokers(brokers))
         first_ports = {broker.id: broker.port for broker in brokers}

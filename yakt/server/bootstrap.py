@@ -1,0 +1,97 @@
+"""Gives a new cluster what this node's configuration and formatted directory ask for, and logs what it does not get.
+
+A node with an empty log cannot know at its start whether the cluster is new, or whether it has a replaced disk. So
+nothing here refuses a start. `yakt.controller.bootstrap` decides the records.
+"""
+
+from contextlib import suppress
+
+import attrs
+import trio
+
+from yakt.config.settings import Config
+from yakt.controller.bootstrap import Bootstrap, format_levels, plan_bootstrap
+from yakt.errors import RefusedError, StorageError
+from yakt.image.unsupported_features import feature_levels
+from yakt.logfiles.formatted import read_formatted
+from yakt.logger import logger
+from yakt.metadata.features import METADATA_LEVEL, METADATA_VERSION
+from yakt.metadata.records import Record
+from yakt.node.service import NodeService
+from yakt.server.first_password import first_credential
+from yakt.server.settings import controller_settings
+
+PAUSE_S = 1.0
+
+
+def read_bootstrap(config: Config) -> Bootstrap:
+    """What a new cluster would start with if this node were its first leader."""
+    settings = controller_settings(config)
+    try:
+        return plan_bootstrap(settings, read_formatted(config.node.data))
+    except StorageError as exc:
+        bootstrap = plan_bootstrap(settings)
+        warning = (
+            f"{exc}. A new cluster gets no levels or users from this file: format the directory again before the "
+            "first start, or set them later with yakt feature set and yakt scram set"
+        )
+        return attrs.evolve(bootstrap, warnings=[warning, *bootstrap.warnings])
+
+
+def first_records(config: Config) -> list[Record]:
+    """The records with which this node bootstraps the cluster now."""
+    bootstrap = read_bootstrap(config)
+    records = bootstrap.records
+    users = {credential.name for credential in bootstrap.credentials}
+    logger.info("bootstrapping a new cluster", levels=format_levels(bootstrap.levels), users=len(users))
+    for warning in bootstrap.warnings:
+        logger.warning(warning)
+
+    # `set_first_password` does nothing once any user has a password, so the formatted users would lock this one out.
+    access = config.access
+    if users and access.first_password_file is not None and access.first_user not in users:
+        try:
+            records.append(first_credential(access.first_user, access.first_password_file))
+        except ValueError as exc:
+            logger.warning("first_user gets no password; only the formatted users have one", reason=str(exc))
+    return records
+
+
+async def report_unused(config: Config, service: NodeService) -> None:
+    """Warn once if the cluster lacks levels or users that this node would have given it.
+
+    Either another node with other settings was the first leader, or the cluster is older than these settings.
+    """
+    # The files of the format command stay in the directory for good, but matter only at its first start.
+    is_first_start = not service.node.store.recovered.end_offset
+    wanted = read_bootstrap(config) if is_first_start else plan_bootstrap(controller_settings(config))
+    if wanted.levels == {METADATA_VERSION: METADATA_LEVEL} and not wanted.credentials:
+        return
+
+    await _wait_for_bootstrap(service)
+    levels = feature_levels(service.image)
+    if missing_levels := {name: level for name, level in wanted.levels.items() if levels.get(name, 0) < level}:
+        source = "release_version" if config.cluster.release_version else "the formatted directory"
+        logger.warning(
+            f"the cluster has lower feature levels than {source}, which counts only at the first leader of a new "
+            "cluster. To raise them, see yakt feature list",
+            missing=format_levels(missing_levels),
+        )
+
+    stored = service.image.scram_table
+    if missing_users := {user.name for user in wanted.credentials if stored.get((user.name, user.mechanism)) is None}:
+        logger.warning(
+            "the cluster lacks users of the formatted directory, which counts only at the first leader of a new "
+            "cluster. To add them, use yakt scram set",
+            missing=sorted(missing_users),
+        )
+
+
+async def _wait_for_bootstrap(service: NodeService) -> None:
+    """Return when this node's image is up to date, and has the cluster's first records."""
+    while True:
+        with suppress(RefusedError):
+            await service.read_barrier()
+            if service.image.features.get(METADATA_VERSION) is not None:
+                return
+        await trio.sleep(PAUSE_S)
