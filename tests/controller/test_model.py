@@ -47,6 +47,7 @@ def test_no_short_sequence_of_large_steps_breaks_a_rule(length):
         "replicas=2: stop 11, wait 12, slow 11, start 11, min_isr 1, wait 24",
         "replicas=2: stop 11, wait 12, slow 11, start 11, delay 12, min_isr 1, failover, wait 24",
         "replicas=3: stop 12, stop 13, slow 13, start 13, start 12, demote 12, demote 13, stop 11, promote 13, wait 12",
+        "replicas=3 partitions=3 auto_demotion=1: stop 11, stop 12, demote 13, start 12, start 11, cut 13, wait 44",
     ],
 )
 def test_a_second_event_during_a_catch_up_loses_nothing(text):

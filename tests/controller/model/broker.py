@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from tests.controller.model.controller import CLUSTER_ID, PORT
-from tests.controller.model.replica import Replica
+from tests.controller.model.replica import INELIGIBLE_REPLICA, Replica
 from yakt.controller.registrations import FEATURES
 from yakt.metadata import commands as c
 from yakt.metadata.records import BrokerEndpoint
@@ -137,3 +137,5 @@ class Broker:
         if answer and isinstance(request, c.AlterPartitions):
             for change, response in zip(request.changes, answer["partitions"], strict=True):
                 self.replicas[change.partition].note_response(change, response, self.world.now)
+                if self.world.referees and response["error"] == INELIGIBLE_REPLICA:
+                    self.world.referees[change.partition].note_refusal(change)

@@ -81,6 +81,11 @@ class Referee:
     def restart_wait(self):
         self.movable_since = self.world.now
 
+    def note_refusal(self, change):
+        """A follower that its leader wants to drop lacks records, so the controller may wait for it anew."""
+        if len(change.isr) < len(self.row.isr):
+            self.restart_wait()
+
     def note_operation(self, rows, command):
         before, after = self.world.versions[-2:]
         if before.min_isr != after.min_isr and self.row.leader != NO_LEADER:
