@@ -10,12 +10,13 @@ from tests.logs import capture_logs
 from tests.ops.backup.commands import restore, start, yakt
 from tests.support.bad_days import logged, write
 from tests.support.cluster import ok
+from yakt.cli import main
 from yakt.config.file import parse_config
 from yakt.image.lookups import scram_credentials
 from yakt.kafka import apis
 from yakt.kafka.messages import topics
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs
+from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.logfiles.state import load_image
 from yakt.metadata import codec
 from yakt.metadata.features import METADATA_VERSION
@@ -84,6 +85,24 @@ async def test_a_node_names_the_levels_that_the_first_leader_did_not_write(autoj
         with capture_logs() as lines:
             await report_unused(at_release(config_for(tmp_path), release), server.service)
     assert [line["missing"] for line in lines] == missing
+
+
+@pytest.mark.parametrize(
+    ("release", "min_isr", "status", "words"),
+    [
+        ("4.4.0", 1, 0, "a new cluster gets min.insync.replicas=1"),
+        ("", 1, 5, "use one value @ $.cluster.release_version"),
+        ("4.4", 2, 5, "use one value @ $.controller.min_insync_replicas"),
+        ("44", 1, 5, 'the text "44" is not allowed: choose a Kafka release'),
+    ],
+)
+def test_check_config_compares_what_the_nodes_would_bootstrap(tmp_path, capsys, release, min_isr, status, words):
+    one, other, _ = dev_configs(tmp_path, nodes=3, base_port=0)
+    other = attrs.evolve(other, controller=attrs.evolve(other.controller, min_insync_replicas=min_isr))
+    (tmp_path / "1.toml").write_text(format_config(at_release(one, "4.4")))
+    (tmp_path / "2.toml").write_text(format_config(at_release(other, release)))
+    assert main(["check-config", str(tmp_path / "1.toml"), str(tmp_path / "2.toml")]) == status
+    assert words in capsys.readouterr().err
 
 
 @pytest.mark.processes

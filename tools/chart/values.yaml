@@ -22,6 +22,9 @@ beginAlone: null
 # The cluster id: 22 characters, as `kafka-storage.sh random-uuid` prints them. By default it is derived from the namespace
 # and the names of the release and its objects. It cannot be changed later.
 clusterId: ""
+# The Kafka release at whose feature levels a new cluster starts, in quotes, such as "4.4". Older brokers cannot join. Set
+# settings.controller.min_insync_replicas too. The default is the levels of 3.9. An existing cluster keeps its levels.
+releaseVersion: ""
 # The id of the first node, which is also the number of its pod. Broker ids must differ from node ids. This value
 # cannot be changed later.
 firstId: 0

@@ -1,5 +1,6 @@
 """Reads the records that `kafka-storage.sh format` leaves in a directory for the first leader of a new cluster."""
 
+import os
 from io import BytesIO
 from pathlib import Path
 
@@ -26,11 +27,13 @@ def read_formatted(directory: Path) -> list[Record]:
 
 
 def _read(path: Path) -> list[Record]:
+    # Whoever opens the data directory reports what is wrong with the directory itself.
+    if not os.path.isfile(path):
+        return []
+
     try:
         with path.open("rb") as file:
             data = file.read(FILE_BYTES_MAX + 1)
-    except FileNotFoundError:
-        return []
     except OSError as exc:
         raise StorageError(f"{path}: cannot be read: {exc.strerror}") from exc
     if len(data) > FILE_BYTES_MAX:

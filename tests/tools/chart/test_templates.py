@@ -1,5 +1,6 @@
 """What helm makes of the chart, and which values it refuses."""
 
+import json
 import re
 import textwrap
 from pathlib import Path
@@ -17,6 +18,7 @@ from yakt import __version__
 from yakt.config.exposure import lockout_warning, port_warnings
 from yakt.config.file import parse_config
 from yakt.config.settings import Config
+from yakt.metadata.kafka_releases import RELEASE_PATTERN, RELEASE_WORDS
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 DIGEST = "sha256:" + "0123456789abcdef" * 4
@@ -71,6 +73,8 @@ def test_probes_follow_a_listener_without_tls(tmp_path: Path) -> None:
         ({"replicaCount": 5}, "replicaCount"),
         ({"settings": {"node": {"data": "/tmp"}}}, "settings.node is written by the chart"),
         ({"backup": {"schedule": "0 3 * * *"}}, "set backup.claimName"),
+        ({"releaseVersion": 4.4}, "releaseVersion is 4.4, but must be a Kafka release"),
+        ({"releaseVersion": '4.4"\nid = "x'}, "but must be a Kafka release"),
         ({"replicas": None}, "replicas"),
         ({"clusterDomain": "cluster local"}, "clusterDomain"),
         ({"volume": {"size": "10GB"}}, "size"),
@@ -95,6 +99,18 @@ def test_crash_detection_is_off_unless_its_value_is_set(tmp_path: Path) -> None:
     assert "detect_broker_crashes" not in helm(tmp_path, "template", "yakt", values={}).stdout
     values = {"settings": {"controller": {"detect_broker_crashes": True}}}
     assert config_of(helm(tmp_path, "template", "yakt", values=values).stdout).controller.detect_broker_crashes
+
+
+def test_a_release_version_reaches_the_file_and_restarts_no_node(tmp_path, rewrite):
+    path = CHART / "release-version.json"
+    rule = json.dumps({"pattern": f"^({RELEASE_PATTERN})$", "words": RELEASE_WORDS}, indent=2) + "\n"
+    if rewrite:
+        path.write_text(rule)
+    assert path.read_text() == rule, "run tools/test --rewrite tests/tools/chart/test_templates.py"
+
+    rendered = helm(tmp_path, "template", "yakt", values={"releaseVersion": "4.0"}).stdout
+    assert config_of(rendered).cluster.release_version == "4.0"
+    assert rendered.replace('    release_version = "4.0"\n', "") == helm(tmp_path, "template", "yakt", values={}).stdout
 
 
 def test_the_policies_of_the_manual_reach_the_node(tmp_path: Path) -> None:

@@ -15,6 +15,17 @@ at a pod that cannot start. settings.json has the type and the limits of each ke
 {{- end }}
 {{- end -}}
 
+{{/* The checked value of releaseVersion. A number is refused, because YAML reads 4.0 as 4, and 4.10 as 4.1. */}}
+{{- define "yakt.releaseVersion" -}}
+{{- with .Values.releaseVersion -}}
+  {{- $rule := $.Files.Get "release-version.json" | fromJson -}}
+  {{- if not (and (kindIs "string" .) (regexMatch $rule.pattern .)) -}}
+    {{- fail (printf "releaseVersion is %s, but must be %s, in quotes" (toJson .) $rule.words) -}}
+  {{- end -}}
+  {{- . -}}
+{{- end -}}
+{{- end -}}
+
 {{/* "true" if a listener uses TLS. Arguments: the root context, and the name of the listener's table. */}}
 {{- define "yakt.hasTls" -}}
 {{- include "yakt.makeTables" (first .) -}}
@@ -61,7 +72,7 @@ at a pod that cannot start. settings.json has the type and the limits of each ke
     {{- if include "yakt.text" $given -}}
       {{- $place := printf "settings.%s.%s" $table $key -}}
       {{- if has $table (list "cluster" "node") -}}
-        {{- fail (printf "settings.%s is written by the chart: remove it, and use replicas, clusterId and firstId" $table) -}}
+        {{- fail (printf "settings.%s is written by the chart: remove it, and use replicas, clusterId, firstId and releaseVersion" $table) -}}
       {{- else if not (hasKey $known $table) -}}
         {{- fail (printf "settings.%s is unknown: the tables are %s" $table (keys $known | sortAlpha | join ", ")) -}}
       {{- else if not (hasKey (get $known $table) $key) -}}

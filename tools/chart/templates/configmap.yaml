@@ -29,6 +29,9 @@ data:
   node.toml: |
     [cluster]
     id = "{{ include "yakt.clusterId" . }}"
+    {{- with include "yakt.releaseVersion" . }}
+    release_version = "{{ . }}"
+    {{- end }}
     voters = [
     {{- range $index := until (int $named) }}
     {{- $id := add $index $.Values.firstId }}

@@ -16,6 +16,7 @@ from yakt.ops.setup import dry_start
 from yakt.ops.setup.kafka_server import read_server
 from yakt.ops.setup.migration_checks import check_migration
 from yakt.ops.setup.property_advice import FOR_BROKERS, NOTHING_TO_DO
+from yakt.server.settings import controller_settings
 
 FOUND_TROUBLE = 5
 
@@ -158,13 +159,27 @@ def _contradictions(configs: Mapping[Path, Config]) -> Iterator[str]:
     """Why nodes with these configurations cannot form a cluster."""
     seen: list[tuple[Path, Config]] = []
     for path, config in configs.items():
-        if seen and config.cluster != seen[0][1].cluster:
-            yield f"{path}: differs from {seen[0][0]} @ $.cluster"
-        if seen and config.quorum.kraft_version != seen[0][1].quorum.kraft_version:
-            yield f"{path}: {config.quorum.kraft_version} differs from {seen[0][0]} @ $.quorum.kraft_version"
+        if seen:
+            yield from (f"{path}: {difference}" for difference in _differences(config, *seen[0]))
         for other_path, other in seen:
             if config.node.id == other.node.id:
                 yield f"{path}: {config.node.id} is also the id in {other_path} @ $.node.id"
             if config.node.data == other.node.data and _machine(config) == _machine(other):
                 yield f'{path}: "{config.node.data}" is also the directory in {other_path} @ $.node.data'
         seen.append((path, config))
+
+
+def _differences(config: Config, first_path: Path, first: Config) -> Iterator[str]:
+    """The settings that must be the same as in the first file, but are not."""
+    if (config.cluster.id, config.cluster.voters) != (first.cluster.id, first.cluster.voters):
+        yield f"differs from {first_path} @ $.cluster"
+    if config.quorum.kraft_version != first.quorum.kraft_version:
+        yield f"{config.quorum.kraft_version} differs from {first_path} @ $.quorum.kraft_version"
+
+    ours = controller_settings(config)
+    theirs = controller_settings(first)
+    by_chance = f"differs from {first_path}, so a new cluster would depend on which node leads first: use one value"
+    if ours.release != theirs.release:
+        yield f'"{config.cluster.release_version}" {by_chance} @ $.cluster.release_version'
+    elif ours.release is not None and ours.min_insync_replicas != theirs.min_insync_replicas:
+        yield f"{ours.min_insync_replicas} {by_chance} @ $.controller.min_insync_replicas"

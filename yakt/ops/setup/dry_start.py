@@ -23,6 +23,7 @@ from yakt.net.listening import explain_listen_error
 from yakt.repair.exchange import announced_exchange
 from yakt.repair.identity import identity_for_repair, is_worth_trying, may_be_damage
 from yakt.repair.survey import survey
+from yakt.server.bootstrap import read_bootstrap
 from yakt.server.damaged_directory import with_advice
 from yakt.server.http_packages import missing_packages_problem
 from yakt.server.listeners import NOT_HERE
@@ -123,13 +124,17 @@ def _log_problems(config: Config) -> list[str]:
 
 
 def start_warnings(config: Config) -> Iterator[str]:
-    """Warn of the ports, and if no client could log in to a new cluster. A node that already has a log checks the
-    latter itself, against its real users.
+    """Warn of the ports, of how a new cluster would start, and if no client could log in to it. A node that already
+    has a log checks the last itself, against its real users.
     """
     yield from port_warnings(config)
     if glob.glob("*.log", root_dir=config.node.data / fmt.LOG_DIRECTORY):
         return
-    if (lockout := lockout_warning(config)) is not None:
+
+    bootstrap = read_bootstrap(config)
+    yield from bootstrap.warnings
+    has_formatted_admin = any(f"User:{user.name}" in config.super_users for user in bootstrap.credentials)
+    if not has_formatted_admin and (lockout := lockout_warning(config)) is not None:
         yield f"unless the cluster has passwords already, {lockout}"
     if config.access.first_password_file is not None:
         try:
