@@ -1,5 +1,6 @@
-"""Three controllers and four brokers, each on its own machine, and configured as the manual recommends."""
+"""Three controllers and four brokers, each on its own machine, with the recommended configuration."""
 
+import json
 import subprocess
 import tomllib
 from collections.abc import Sequence
@@ -28,6 +29,7 @@ from yakt.client.trio_client import open_client
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.releases import find_release
+from yakt.metadata import recommended
 
 BROKER_PORT = 9092
 PEER_PORT = 7101
@@ -126,15 +128,17 @@ class Cluster:
 
     def _node(self, number: int) -> Program:
         settings = [
-            *recipes.blocks("operations.md", "toml"),
+            _table("[controller]", *recommended.controller_settings()),
+            _table("[[controller.topic_policies]]", *recommended.INTERNAL_TOPICS_POLICY),
             f'[node]\ndata = "{self._data(number)}"\n',
             f"demotion_ms = {DEMOTION_S * 1000}\nleader_rebalance_interval_ms = {REBALANCE_S * 1000}\n",
-            "min_insync_replicas = 2\n",
         ]
         if self.options.dropped:
             settings.append('demote_brokers_on = ["stalled", "unreachable", "dropped"]\n')
         if self.options.compare:
             settings.append("[quorum]\nelection_timeout_ms = 1000\nfetch_timeout_ms = 2000\n")  # Kafka's defaults
+        else:  # A comparison needs equal features, and Kafka's controllers get a static quorum here.
+            settings.append(_table("[quorum]", recommended.DYNAMIC_QUORUM))
         if self.certs:
             settings += security.node_settings(self.certs, number)
         path = self.directory / f"node{number}.toml"
@@ -147,7 +151,7 @@ class Cluster:
         properties = {
             "listeners": f"CONTROLLER://{self.hosts[number]}:{CONTROLLER_PORT}",
             "leader.imbalance.check.interval.seconds": str(REBALANCE_S),
-            "min.insync.replicas": "2",
+            "min.insync.replicas": str(recommended.MIN_ISR),
             **(security.controller_properties(self.certs, number) if self.certs else {}),
         }
         return _LaunchedController(
@@ -170,7 +174,7 @@ class Cluster:
             cluster_id=self._cluster_id,
             directory=self.directory,
             release=with_class_data(find_release(self.options.brokers, say)),
-            replication=3,
+            replication=recommended.REPLICAS,
             log_dirs=2,
         )
         metadata, data = broker.data
@@ -179,7 +183,7 @@ class Cluster:
             "broker.heartbeat.interval.ms": str(TIMEOUTS.heartbeat_ms),
             "metadata.log.dir": str(metadata),
             "log.dirs": str(data),
-            "min.insync.replicas": "2",
+            "min.insync.replicas": str(recommended.MIN_ISR),
             "auto.create.topics.enable": "false",
             "log.cleaner.dedupe.buffer.size": "2097152",
             # A broker that starts during a fault waits, instead of relying on a service manager.
@@ -190,6 +194,10 @@ class Cluster:
         self.disks[number] = HangingDisk.of_broker(broker)
         launch_with(broker, *self.machines[number].enter)
         return broker
+
+
+def _table(header: str, *settings: recommended.Setting) -> str:
+    return f"{header}\n" + "".join(f"{setting.key} = {json.dumps(setting.value)}\n" for setting in settings)
 
 
 @attrs.define(eq=False, kw_only=True)

@@ -18,6 +18,7 @@ from tests.kafka.lab.releases import NEWEST
 from yakt.client.trio_client import Client, open_client
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
+from yakt.metadata import recommended
 
 INTERVAL_MS = 100
 POLL_S = 0.5
@@ -31,13 +32,12 @@ YAKT = Setup(
 
 
 def with_short_timeouts(setup: Setup) -> Setup:
-    both = ("request.timeout.ms=5000", "socket.connection.setup.timeout.ms=3000")
     return attrs.evolve(
         setup,
         title=f"{setup.title}, short timeouts",
-        broker_properties={"replica.lag.time.max.ms": "10000"},
-        java_settings=(*both, "socket.connection.setup.timeout.max.ms=3000"),
-        librdkafka_settings=(*both, "socket.timeout.ms=5000"),
+        broker_properties={key: str(value) for key, value, _ in recommended.BROKER_TIMEOUTS},
+        java_settings=tuple(f"{key}={value}" for key, value, _ in recommended.JAVA_PRODUCER),
+        librdkafka_settings=tuple(f"{key}={value}" for key, value, _ in recommended.LIBRDKAFKA_PRODUCER),
     )
 
 
