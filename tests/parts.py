@@ -15,6 +15,7 @@ PARTS = {
     "clients": (
         "tests/lab/broker/",
         "tests/ops/command_config/",
+        *_real("init"),
         *_real("clients groups listener_names lockouts policies recommended_configuration secure_cluster security"),
     ),
     "brokers": _real("broker_configs broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"),

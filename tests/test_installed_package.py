@@ -95,6 +95,11 @@ def test_a_node_with_a_written_configuration_the_shell_and_the_swarm(installed: 
     )
 
 
+def test_yakt_init_has_the_systemd_unit(installed: Path, tmp_path: Path) -> None:
+    run(installed / "yakt", "init", "cluster", "--hosts=n1", "--brokers=n1", "--release-version=4.4", cwd=tmp_path)
+    assert (tmp_path / "cluster/n1/yakt.service").read_text() == (ROOT / "tools/yakt.service").read_text()
+
+
 def test_yakt_dev_has_its_page(installed: Path, tmp_path: Path) -> None:
     with running(installed / "yakt", "dev", "--base-port=0", cwd=tmp_path, until="http://") as output:
         url = next(word for word in output.split() if word.startswith("http://"))

@@ -8,6 +8,7 @@ import pytest
 from tests.controller.cluster import SETTINGS, Cluster
 from tests.controller.features import kafka_broker
 from tests.node.cluster import Cluster as Nodes
+from tests.node.cluster import parse
 from tests.storage.fake_files import PowerCut
 from yakt.controller.bootstrap import plan_bootstrap
 from yakt.errors import RefusedError
@@ -112,3 +113,14 @@ def test_an_interrupted_bootstrap_leaves_all_records_of_one_leader(kraft_version
         outcomes += states
     assert of_first in outcomes
     assert of_others in outcomes
+
+
+def test_the_monitoring_user_may_describe_a_new_cluster_until_that_is_revoked():
+    assert list(Cluster().image.acls.rows()) == []
+    cluster = Cluster(attrs.evolve(SETTINGS, first_monitoring_user="CN=prometheus"))
+    acl = "cluster/ principal=User:CN=prometheus operation=DESCRIBE permission=ALLOW"
+    assert cluster.do(parse(f"ACL ADD {acl}").command)["skipped"] == 1
+    cluster.do(parse(f"ACL DELETE {acl}").command)
+    cluster.lead()
+    cluster.commit()
+    assert list(cluster.image.acls.rows()) == []

@@ -60,6 +60,7 @@ _GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
         "shell": Subcommand("yakt.client.shell.command", "type commands at a prompt, with history and completion"),
     },
     "Set up and run a node": {
+        "init": Subcommand("yakt.ops.setup.init.command", "write all files of a secured cluster and its brokers"),
         "example-config": Subcommand("yakt.ops.setup.example_config", "write example configuration files"),
         "check-config": Subcommand("yakt.ops.setup.check_config", "check configuration files"),
         "certs": Subcommand(

@@ -74,7 +74,7 @@ def run(arguments: argparse.Namespace) -> int:
     if str(data).encode(errors="replace").decode() != str(data):
         shown = os.fsencode(directory).decode(errors="backslashreplace")
         raise ConfigError([f"{shown}: the name is not UTF-8, so TOML cannot hold it; choose another directory"])
-    cluster_id = _new_cluster_id()
+    cluster_id = new_cluster_id()
     files = [directory / f"node{node}.toml" for node in range(1, nodes + 1)]
     if existing := [file for file in files if file.exists()]:
         raise ConfigError([f"{existing[0]}: already exists; choose another directory"])
@@ -163,7 +163,7 @@ def format_example(
     )
 
 
-def _new_cluster_id() -> str:
+def new_cluster_id() -> str:
     """A random id that does not start with a dash, which `kafka-storage.sh` would take for an option."""
     while True:
         cluster_id = format_uuid(Uuid(uuid.uuid4().bytes))

@@ -183,6 +183,8 @@ class AccessConfig:
     """More super users, besides those in `[controller]`."""
     allow_without_acl: bool = False
     """Kafka's allow.everyone.if.no.acl.found."""
+    first_monitoring_user: _UserName = ""
+    """A new cluster starts with an ACL that lets this user describe the cluster."""
 
 
 RETENTION_BYTES = 100 << 20

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from yakt.controller.auto_demotion import AutoDemoter
 from yakt.controller.background import BackgroundWork
-from yakt.controller.bootstrap import plan_bootstrap
+from yakt.controller.bootstrap import first_acls, plan_bootstrap
 from yakt.controller.crashes import CrashDetector
 from yakt.controller.decide import with_policies
 from yakt.controller.decision import Decision, DecisionContext, QuorumRecords, QuorumView
@@ -148,7 +148,8 @@ class ActiveController:
             self._writer.write_own([abort], "the previous controller left a transaction open")
         if self.delta.features.get(METADATA_VERSION) is None:
             records = plan_bootstrap(self._context.settings).records if bootstrap is None else bootstrap()
-            self._writer.write_own(records, "the first record of a new cluster")
+            acls = first_acls(self._context.settings, self._context.new_uuid)
+            self._writer.write_own([*records, *acls], "the first record of a new cluster")
 
     @property
     def end_offset(self) -> Offset:

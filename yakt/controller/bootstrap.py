@@ -1,17 +1,26 @@
-"""Decides the first metadata records of a new cluster: feature levels, the cluster's min ISR, and SCRAM credentials.
+"""Decides the first metadata records of a new cluster: feature levels, min ISR, SCRAM credentials and an ACL.
 
 An active controller writes them if its image has no metadata.version, before it decides any command. They are one
 operation in one batch, so after a crash or a failover the log has all of them or none. In the second case, the next
 leader writes its own.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import attrs
 
+from yakt.controller.decision import make_uuid
+from yakt.ids import Uuid
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.metadata import acls
 from yakt.metadata.features import ELR_VERSION, KRAFT_VERSION, METADATA_LEVEL, METADATA_VERSION, OFF, SUPPORTED
-from yakt.metadata.records import ConfigRecord, FeatureLevelRecord, Record, UserScramCredentialRecord
+from yakt.metadata.records import (
+    AccessControlEntryRecord,
+    ConfigRecord,
+    FeatureLevelRecord,
+    Record,
+    UserScramCredentialRecord,
+)
 from yakt.metadata.rows import BROKER_CONFIG
 from yakt.metadata.settings import ControllerSettings
 
@@ -55,6 +64,23 @@ def plan_bootstrap(settings: ControllerSettings, formatted: Sequence[Record] = (
         names = ", ".join(sorted(other.__name__ for other in other_types))
         warnings.append(f"a new cluster takes only levels and users from the formatted directory, and ignores: {names}")
     return Bootstrap(levels, min_isr, credentials, warnings)
+
+
+def first_acls(settings: ControllerSettings, new_uuid: Callable[[], Uuid]) -> list[Record]:
+    """The ACL that lets monitoring read the metrics from the start. It can be listed and deleted like any other."""
+    if not settings.first_monitoring_user:
+        return []
+    may_describe_cluster = AccessControlEntryRecord(
+        id=make_uuid(new_uuid),
+        resource_type=acls.CLUSTER_TYPE,
+        resource_name=acls.CLUSTER_NAME,
+        pattern_type=acls.LITERAL,
+        principal=f"User:{settings.first_monitoring_user}",
+        host=acls.WILDCARD,
+        operation=acls.OPERATIONS["DESCRIBE"],
+        permission_type=acls.ALLOW,
+    )
+    return [may_describe_cluster]
 
 
 def format_levels(levels: dict[str, int]) -> str:

@@ -57,7 +57,7 @@ DEMOTION = Setting(
 )
 DEMOTION_COST = (
     "Demoting a hung or unreachable broker loses the acks=1 records that only it has. "
-    "With acks=all, a loss also takes the last in-sync replica's power or disk."
+    "With acks=all, records are lost if the last in-sync replica then loses its data."
 )
 
 INTERNAL_TOPICS = ("__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata")
@@ -146,5 +146,5 @@ def skipped_markers_warning(release: str) -> str | None:
         return None
     return (
         f"Brokers of Kafka {versions} can lose committed records, or expose aborted ones, if a transaction ends while "
-        "a partition has no leader (KAFKA-20734). Crash detection makes that more likely. Kafka 4.2.1 is not affected."
+        "a partition has no leader (KAFKA-20734). Crash detection adds such cases. Kafka 4.2.1 is not affected."
     )

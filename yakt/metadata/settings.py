@@ -41,6 +41,8 @@ class ControllerSettings:
     demotion_ms: int = 600_000
     """How long an automatic demotion lasts after the last sign."""
     topic_policies: tuple[TopicPolicy, ...] = ()
+    first_monitoring_user: str = ""
+    """A new cluster starts with an ACL that lets this user describe the cluster."""
     requires_login: bool = False
     super_users: frozenset[str] = frozenset()
     """With `requires_login`, brokers that are not super users need an ACL. Only warnings depend on these two."""

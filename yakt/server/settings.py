@@ -90,6 +90,7 @@ def controller_settings(config: Config) -> ControllerSettings:
         topic_policies=config.controller.topic_policies,
         requires_login=config.access.required,
         super_users=config.super_users,
+        first_monitoring_user=config.access.first_monitoring_user,
         preferred_election_interval_s=(
             config.controller.leader_rebalance_interval_ms / 1000
             if config.controller.auto_leader_rebalance

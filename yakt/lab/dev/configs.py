@@ -160,6 +160,7 @@ def format_config(config: Config) -> str:
 
 _OPTIONAL_KEYS = (
     "allow_without_acl",
+    "first_monitoring_user",
     "first_password_file",
     "first_user",
     "listener_name",

@@ -17,8 +17,8 @@ def load_node_settings(path: Path | None) -> tuple[LogConfig, AccessConfig, TlsC
     """The three tables, with a follower's defaults. Raises ConfigError."""
     tables, written = ({}, {}) if path is None else parse_tables(read_text(path), str(path), TABLES)
     access = tables.get("access", AccessConfig())
-    if access.first_user or access.first_password_file:
-        key = "first_user" if access.first_user else "first_password_file"
-        raise ConfigError([f"{path}: remove {key}: a follower has the users of Kafka's log, and adds none"])
+    for key in ("first_user", "first_password_file", "first_monitoring_user"):
+        if getattr(access, key):
+            raise ConfigError([f"{path}: remove {key}: a follower has the users of Kafka's log, and adds none"])
     unset = {key: value for key, value in KEPT.items() if key not in written.get("log", {})}
     return attrs.evolve(tables.get("log", LogConfig()), **unset), access, tables.get("tls")

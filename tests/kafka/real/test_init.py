@@ -1,0 +1,227 @@
+"""The unedited files of `yakt init` run a safe cluster, if one follows the steps that it prints."""
+
+import io
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import urllib.request
+from contextlib import ExitStack, redirect_stderr, redirect_stdout
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Producer
+
+from tests.kafka.lab import load
+from tests.kafka.lab.cluster import WAIT_S
+from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST, OLDEST_AND_NEWEST
+from tests.support.polling import eventually
+from tests.support.recipes import blocks
+from yakt.cli import main
+from yakt.client.invocation import find_program
+from yakt.lab.dev.brokers import HEAP
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+HOSTS = [f"127.{os.getpid() // 250 % 250 + 1}.{os.getpid() % 250}.{number}" for number in range(1, 5)]
+"""The ports are fixed, so each run has its own addresses."""
+BOOTSTRAP = ",".join(f"{host}:9092" for host in HOSTS[:3])
+ADMIN = "cluster/admin/client.properties"
+
+
+def run_yakt(*words):
+    with redirect_stdout(io.StringIO()) as out, redirect_stderr(out):
+        return main(words), out.getvalue()
+
+
+def yakt(*words):
+    status, printed = run_yakt(*words)
+    assert status == 0, printed
+    return printed
+
+
+def rows(*words):
+    """The rows of a reply, whose values must have no spaces."""
+    lines = yakt(*words).splitlines()[:-1]
+    return [dict(word.split("=", 1) for word in line.split() if "=" in word) for line in lines]
+
+
+class Operator:
+    """Types the commands that `yakt init` prints. `servers` has each process by the file that it was started with."""
+
+    def __init__(self, tools, monkeypatch, ending):
+        self.tools = tools
+        self.servers = {}
+        self._monkeypatch = monkeypatch
+        self._ending = ending
+
+    def init(self, *words):
+        printed = yakt("init", *words).replace(f"    {shlex.join(find_program())} ", "    yakt ")
+        for line in printed.splitlines():
+            if line.startswith("    "):
+                self._type(shlex.split(line))
+
+    def _type(self, words):
+        match words:
+            case ["yakt", "serve", file]:
+                self._start(file, [sys.executable, "-m", *words])
+            case ["kafka-storage.sh", *arguments, file]:
+                self.tools("storage", *arguments, os.path.abspath(file))
+            case ["kafka-server-start.sh", file]:
+                command = self.tools.release.command("kafka.Kafka", file, heap=HEAP, level="INFO")
+                self._start(file, command)
+            case [".", file]:
+                self._source(file)
+                eventually(self.have_all_started, within_s=2 * WAIT_S, pause_s=0.5)
+            case ["echo", text, "|", "kafka-console-producer.sh", *arguments, file]:
+                self.tools("console-producer", *arguments, os.path.abspath(file), stdin=f"{text}\n")
+            case ["prometheus", *arguments, _address]:
+                self._start("prometheus", ["prometheus", *arguments, f"{HOSTS[0]}:9090"])
+            case ["yakt", "check"]:
+                pass  # The first record must need no command, so the tests check later.
+            case ["yakt", *arguments]:
+                yakt(*arguments)
+            case _:
+                pytest.fail(f"unknown step: {words}")
+
+    def _source(self, file):
+        variables = subprocess.check_output(["sh", "-c", '. "$0"; env', file], env={}, text=True)
+        for line in variables.splitlines():
+            if line.startswith("YAKT_"):
+                self._monkeypatch.setenv(*line.split("=", 1))
+
+    def _start(self, name, command):
+        with open(f"{name}.log", "w") as out:
+            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+        self.servers[name] = self._ending.enter_context(process)
+        self._ending.callback(process.kill)
+
+    def have_all_started(self):
+        """Fails if a server has ended."""
+        logs = {name: Path(f"{name}.log").read_text() for name in self.servers}
+        for name, process in self.servers.items():
+            assert process.poll() is None, logs[name][-3000:]
+        return all("Kafka Server started" in log for name, log in logs.items() if name.endswith(".properties"))
+
+    def consume(self, topic, count, login, group):
+        """Read committed records in a group, with the new consumer protocol if the release has it."""
+        protocol = "classic" if self.tools.release.version == OLDEST else "consumer"
+        printed = self.tools(
+            "console-consumer", "--bootstrap-server", BOOTSTRAP, "--consumer.config", os.path.abspath(login),
+            "--topic", topic, "--group", group, "--from-beginning", "--max-messages", str(count),
+            "--isolation-level", "read_committed", "--consumer-property", f"group.protocol={protocol}",
+        )  # fmt: skip
+        return printed.splitlines()[-count:]
+
+
+@pytest.fixture
+def operator(release, kafka_tools, tmp_path, monkeypatch):
+    if shutil.which("prometheus") is None:
+        pytest.skip("prometheus is needed (Debian: apt-get install prometheus)")
+    tools = kafka_tools(release)
+    directory = tmp_path / "it's my directory"
+    directory.mkdir()
+    monkeypatch.chdir(directory)
+    with ExitStack() as ending:
+        yield Operator(tools, monkeypatch, ending)
+
+
+def login_of(name, directory="cluster"):
+    """Settings of librdkafka."""
+    return {
+        "bootstrap.servers": BOOTSTRAP,
+        "security.protocol": "SSL",
+        "ssl.ca.location": "cluster/admin/ca.pem",
+        "ssl.certificate.location": f"{directory}/admin/{name}.pem",
+        "ssl.key.location": f"{directory}/admin/{name}.key",
+    }
+
+
+def write(login, topic, value):
+    """The name of the error, or None if all in-sync replicas have the record."""
+    errors = []
+    producer = Producer(login | {"enable.idempotence": False, "log_level": 0})
+    producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error and error.name()))
+    assert producer.flush(WAIT_S) == 0
+    return errors[0]
+
+
+def commit(login, topic, value):
+    producer = Producer(login | {"transactional.id": topic, "log_level": 0})
+    producer.init_transactions(WAIT_S)
+    producer.begin_transaction()
+    producer.produce(topic, value)
+    producer.commit_transaction(WAIT_S)
+
+
+@pytest.mark.parametrize("release", OLDEST_AND_NEWEST)
+def test_the_printed_steps_give_a_safe_cluster_that_grows_without_a_restart(operator, release):
+    hosts = ",".join(f"{host}=zoné{number}" for number, host in enumerate(HOSTS[:3]))
+    operator.init("cluster", "--hosts", hosts, "--brokers", ",".join(HOSTS[:3]), "--release-version", release)
+    commit(login_of("admin"), "hello", "committed")
+    assert operator.consume("hello", 2, ADMIN, "readers") == ["hello", "committed"]
+    assert "zoné2" in yakt("broker", "list")
+    assert "replication=3" in yakt("topic", "create", "by-default")
+    assert "POLICY_VIOLATION" in run_yakt("topic", "delete", "__consumer_offsets")[1]
+
+    check_that_strangers_are_refused()
+    check_that_prometheus_can_only_describe()
+
+    # A broker and an application, with the manual's commands.
+    for command in blocks("operations.md", "sh", "### Add brokers and applications")[0].splitlines():
+        operator.init(*shlex.split(command.replace("b4", f"{HOSTS[3]}=zoné0"), comments=True)[2:])
+    lines = Path("cluster/clients/shop/librdkafka.properties").read_text().splitlines()
+    shop = dict(line.split("=", 1) for line in lines if line and not line.startswith("#"))
+    yakt("topic", "create", "shop.orders", "assignment=[[14,12,13]]")
+    commit(shop, "shop.orders", "before")
+    assert operator.consume("shop.orders", 1, "cluster/clients/shop/client.properties", "shop.billing") == ["before"]
+    assert write(shop, "hello", "not its topic") == "TOPIC_AUTHORIZATION_FAILED"
+
+    # The leader of the first topic is killed.
+    [partition] = rows("partition", "list", "topic=hello")
+    leader = int(partition["leader"])
+    operator.servers.pop(f"cluster/{HOSTS[leader - 11]}/server.properties").kill()
+    eventually(lambda: rows("partition", "list", "topic=hello"), lambda now: int(now[0]["leader"]) != leader)
+    assert write(login_of("admin"), "hello", "after") is None
+    records = load.read_all(BOOTSTRAP, "hello", **login_of("admin"))
+    assert [value for _, _, value in records] == ["hello", "committed", "after"]
+    assert operator.have_all_started()
+
+
+def check_that_strangers_are_refused():
+    """One has no certificate, and the other is the administrator of another cluster."""
+    yakt("certs", "new", "other/admin", "--user", "admin")
+    foreign = login_of("admin", "other")
+    anonymous = {key: value for key, value in foreign.items() if not value.startswith("other/")}
+    for login in (foreign, anonymous):
+        errors = []
+        producer = Producer(login | {"error_cb": errors.append, "log_level": 0})
+        eventually(lambda: (producer.poll(0.1), str(errors))[1], lambda said: "alert" in said)  # noqa: B023
+
+    status, said = run_yakt("topic", "list", "--cert", "other/admin/admin.pem", "--key", "other/admin/admin.key")
+    assert (status != 0, "certificate" in said) == (True, True), said
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv("YAKT_CERT")
+        patch.delenv("YAKT_KEY")
+        assert "UNAUTHENTICATED" in run_yakt("topic", "list")[1]
+
+
+def check_that_prometheus_can_only_describe():
+    def health_of_targets():
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://{HOSTS[0]}:9090/api/v1/targets", timeout=WAIT_S) as reply:
+            return [target["lastError"] or target["health"] for target in json.load(reply)["data"]["activeTargets"]]
+
+    eventually(health_of_targets, lambda health: health == ["up"] * 3, pause_s=0.5, ignoring=OSError)
+    login = ("--cert", "cluster/admin/prometheus.pem", "--key", "cluster/admin/prometheus.key")
+    assert "FORBIDDEN" in run_yakt("topic", "create", "mine", *login)[1]
+    assert write(login_of("prometheus"), "hello", "mine") == "TOPIC_AUTHORIZATION_FAILED"
+
+
+@BEFORE_RELEASE
+@pytest.mark.parametrize("release", [NEWEST])
+def test_one_broker_serves_groups_and_transactions(operator, release):
+    operator.init("cluster", "--hosts", HOSTS[0], "--brokers", HOSTS[0], "--release-version", release)
+    commit(login_of("admin"), "hello", "committed")
+    assert operator.consume("hello", 2, ADMIN, "readers") == ["hello", "committed"]

@@ -1,0 +1,51 @@
+"""Writes settings with their reasons in the syntax of each kind of file. No value can become a key or a command."""
+
+import json
+import shlex
+from collections.abc import Callable, Iterable
+
+from yakt.metadata.recommended import Setting, Value
+
+
+def toml_table(header: str, settings: Iterable[Setting]) -> str:
+    """A table under a header such as `[node]`, after an empty line."""
+    return f"\n{header}\n" + _lines(settings, lambda key, value: f"{key} = {as_json(value)}")
+
+
+def java_properties(settings: Iterable[Setting]) -> str:
+    """Lines for `java.util.Properties.load`."""
+    return _lines(settings, lambda key, value: f"{key}={''.join(map(_escape_for_java, str(value)))}")
+
+
+def librdkafka_properties(settings: Iterable[Setting]) -> str:
+    """Lines for `kcat -F`, which knows no escapes."""
+    return _lines(settings, lambda key, value: f"{key}={value}")
+
+
+def shell_exports(settings: Iterable[Setting]) -> str:
+    """Lines for a POSIX shell."""
+    return _lines(settings, lambda key, value: f"export {key}={shlex.quote(str(value))}")
+
+
+def as_json(value: Value) -> str:
+    """A printable value in JSON, which TOML and YAML read too. Neither accepts JSON's escaped surrogate pairs."""
+    return json.dumps(value, ensure_ascii=False)
+
+
+def _lines(settings: Iterable[Setting], format_line: Callable[[str, Value], str]) -> str:
+    lines = []
+    for setting in settings:
+        if setting.reason:
+            lines.append(f"# {setting.reason}\n")
+        lines.append(f"{format_line(setting.key, setting.value)}\n")
+    return "".join(lines)
+
+
+def _escape_for_java(character: str) -> str:
+    if character == "\\":
+        return "\\\\"
+    if " " <= character <= "~":
+        return character
+    # Kafka reads its files as Latin-1, so other characters are written as their UTF-16 code units.
+    units = character.encode("utf-16-be").hex(" ", 2).split()
+    return "".join(f"\\u{unit}" for unit in units)

@@ -1,0 +1,189 @@
+"""The servers of a cluster: their ids, hosts and racks. No name is looked up, because the hosts may not exist yet."""
+
+import ipaddress
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import attrs
+
+from yakt.config.example import SIZES
+from yakt.errors import ConfigError
+from yakt.metadata.features import METADATA_LEVEL, kafka_release
+from yakt.metadata.kafka_releases import KafkaRelease, parse_release
+from yakt.metadata.printable import printable
+from yakt.net.address import Address, refuse_login
+from yakt.net.listening import is_loopback, is_name
+
+NODE_PORTS = {"peer": 7101, "line": 7201, "http": 7301, "kafka": 7401}
+BROKER_PORT = 9092
+FIRST_BROKER_ID = 11
+"""Nodes and brokers share one range of ids, so this leaves room for later nodes."""
+SERVERS_MAX = 1000
+RACK_LENGTH_MAX = 255
+
+ADMIN_DIRECTORY = "admin"
+CLIENTS_DIRECTORY = "clients"
+"""Every other directory is named after a host."""
+
+
+class Server(NamedTuple):
+    """A node or a broker. The host is in lower case, without brackets or a final dot. The rack may be empty."""
+
+    id: int
+    host: str
+    rack: str
+
+    def __str__(self) -> str:
+        return f"{self.host}={self.rack}" if self.rack else self.host
+
+
+@attrs.frozen
+class Layout:
+    """A cluster as it was first set up, and the absolute directory of its files."""
+
+    directory: Path
+    cluster_id: str
+    release_version: str
+    nodes: tuple[Server, ...]
+    brokers: tuple[Server, ...]
+
+    @property
+    def release(self) -> KafkaRelease:
+        """The release whose feature levels the cluster starts with."""
+        return parse_release(self.release_version)
+
+    @property
+    def is_local(self) -> bool:
+        """Whether all servers run on this machine, from the files where they were written."""
+        return is_loopback(self.nodes[0].host)
+
+    def place(self, subdirectory: str, installed: Path) -> Path:
+        """Where a program finds the files of a subdirectory: there in a local cluster, and otherwise `installed`."""
+        return self.directory / subdirectory if self.is_local else installed
+
+
+def addresses(servers: Sequence[Server], port: int) -> str:
+    """A list of HOST:PORT, separated by commas."""
+    return ",".join(str(Address(server.host, port)) for server in servers)
+
+
+def plan_cluster(directory: Path, cluster_id: str, release_version: str, hosts: str, brokers: str) -> Layout:
+    """Validate the values of the command's options. Raises ConfigError."""
+    _check_release(release_version)
+    nodes = _parse_servers("--hosts", hosts, first_id=1)
+    if len(nodes) not in SIZES:
+        raise refusal(f"--hosts names {len(nodes)} hosts, but a quorum has one, three or five nodes")
+    _check_distinct("--hosts", nodes)
+
+    layout = Layout(directory, cluster_id, release_version, nodes, brokers=())
+    _check_directory(layout)
+    return attrs.evolve(layout, brokers=plan_brokers(layout, "--brokers", brokers, FIRST_BROKER_ID))
+
+
+def plan_brokers(layout: Layout, option: str, text: str, first_id: int) -> tuple[Server, ...]:
+    """The brokers that an option adds to the cluster. Raises ConfigError if they do not fit its other servers."""
+    added = tuple(_with_racks_of_nodes(layout.nodes, _parse_servers(option, text, first_id)))
+    brokers = (*layout.brokers, *added)
+    _check_distinct(option, brokers)
+
+    hosts = [server.host for server in (*layout.nodes, *brokers)]
+    local = [host for host in hosts if is_loopback(host)]
+    remote = [host for host in hosts if not is_loopback(host)]
+    if local and remote:
+        raise refusal(f"{remote[0]} cannot reach the loopback address {local[0]}: use loopback for all hosts or none")
+
+    # Brokers without a rack would count as one more rack, and Kafka's reassignment tool refuses such a cluster.
+    with_rack = [broker.host for broker in brokers if broker.rack]
+    without_rack = [broker.host for broker in brokers if not broker.rack]
+    if with_rack and without_rack:
+        problem = f"{option}: {with_rack[0]} has a rack, but {without_rack[0]} has none"
+        raise refusal(f"{problem}: write HOST=RACK for all brokers or for none")
+    return added
+
+
+def refusal(problem: str) -> ConfigError:
+    """An error of `yakt init`. The user's text in it cannot control a terminal."""
+    return ConfigError([f"yakt init: {printable(problem)}"])
+
+
+def _check_release(text: str) -> None:
+    try:
+        release = parse_release(text)
+    except ValueError as exc:
+        raise refusal(f"--release-version: {exc}") from None
+    if release.metadata_version < METADATA_LEVEL:
+        oldest = kafka_release(METADATA_LEVEL)
+        raise refusal(f"--release-version: Kafka {text} has no dynamic quorum: use brokers of {oldest} or later")
+
+
+def _check_directory(layout: Layout) -> None:
+    path = str(layout.directory)
+    if not path.isprintable():
+        raise refusal(f"{path}: the path has a control character, or is not UTF-8: choose another directory")
+    if layout.is_local and "," in path:
+        raise refusal(f"{path}: brokers would split their log.dirs at the comma: choose another directory")
+
+
+def _parse_servers(option: str, text: str, first_id: int) -> tuple[Server, ...]:
+    entries = text.split(",")
+    if len(entries) > SERVERS_MAX:
+        raise refusal(f"{option} names {len(entries)} hosts: give at most {SERVERS_MAX} at a time")
+    servers = []
+    try:
+        refuse_login(text)
+        for server_id, entry in enumerate(entries, first_id):
+            host, has_rack, rack = entry.partition("=")
+            servers.append(Server(server_id, _parse_host(host.strip()), _parse_rack(rack.strip()) if has_rack else ""))
+    except ValueError as exc:
+        raise refusal(f"{option}: {exc}") from None
+    return tuple(servers)
+
+
+def _parse_host(text: str) -> str:
+    """The canonical form of a host, which is also safe as the name of a directory. Raises ValueError."""
+    bracketed = f"[{text}]" if ":" in text and not text.startswith("[") else text
+    try:
+        address = Address.parse(f"{bracketed}:1")
+    except ValueError:
+        advice = "write HOST or HOST=RACK, without an id or a port"
+        raise ValueError(f'"{text[:260]}" is not a host name or IP address: {advice}') from None
+    host = address.host.lower().removesuffix(".")
+
+    has_zone = "%" in host  # The zone of an IPv6 address names an interface of one machine, and can be any text.
+    is_multicast = not is_name(host) and ipaddress.ip_address(host).is_multicast
+    if address.is_wildcard or has_zone or is_multicast:
+        raise ValueError(f'other servers cannot connect to "{text}": give a name or an address of the machine')
+    if "_" in host:
+        raise ValueError(f'Java refuses TLS to "{text}", because of the underscore: give another name, or the address')
+    if host in (ADMIN_DIRECTORY, CLIENTS_DIRECTORY):
+        raise ValueError(f'the directory "{host}" is needed for other files: give the full name, or the address')
+    return host
+
+
+def _parse_rack(text: str) -> str:
+    if not 1 <= len(text) <= RACK_LENGTH_MAX or not text.isprintable():
+        raise ValueError(f'"{text[:40]}" is not a rack: use 1 to {RACK_LENGTH_MAX} printable characters')
+    return text
+
+
+def _check_distinct(option: str, servers: Sequence[Server]) -> None:
+    """Servers of one kind have the same ports, so they cannot share an address."""
+    seen = set()
+    for server in servers:
+        is_local = is_loopback(server.host)
+        host = "127.0.0.1" if is_local and is_name(server.host) else server.host
+        if host in seen:
+            example = ", such as 127.0.0.1,127.0.0.2,127.0.0.3" if is_local else ""
+            raise refusal(f"{option}: {host} would have two servers on one port: give each its own host{example}")
+        seen.add(host)
+
+
+def _with_racks_of_nodes(nodes: Sequence[Server], brokers: Sequence[Server]) -> Iterator[Server]:
+    """A broker that shares its host with a node is in that node's rack."""
+    racks = {node.host: node.rack for node in nodes if node.rack}
+    for broker in brokers:
+        rack = racks.get(broker.host, broker.rack)
+        if broker.rack not in ("", rack):
+            raise refusal(f'{broker.host} is in the racks "{rack}" and "{broker.rack}": give each host one rack')
+        yield broker._replace(rack=rack)

@@ -1,0 +1,219 @@
+"""What `yakt init` prints: how to install and start the files, and what the cluster does not protect against."""
+
+import shlex
+import textwrap
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import attrs
+
+from yakt import __version__
+from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
+from yakt.metadata import recommended
+from yakt.ops.setup.certs import DAYS
+from yakt.ops.setup.init.contents import (
+    BROKER_CONFIG,
+    BROKER_STATE,
+    CLIENT_CONFIG,
+    NODE_CONFIG,
+    NODE_STATE,
+    PROMETHEUS_CONFIG,
+)
+from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, BROKER_PORT, CLIENTS_DIRECTORY, Layout, Server, addresses
+
+WIDTH = 80
+
+
+class Step(NamedTuple):
+    """What to do, and the commands for it."""
+
+    text: str
+    commands: Sequence[str] = ()
+
+    def __str__(self) -> str:
+        # Commands stay in one line each, so that they can be pasted.
+        return "\n".join([wrapped(self.text), *(f"    {command}" for command in self.commands)])
+
+
+def wrapped(text: str) -> str:
+    """A paragraph that fits a terminal."""
+    return textwrap.fill(text, WIDTH, break_long_words=False, break_on_hyphens=False)
+
+
+@attrs.frozen
+class Guide:
+    """The steps for one cluster. `program` is the shell's word for `yakt`, and `directory` is as the user typed it."""
+
+    layout: Layout
+    program: str
+    directory: Path
+
+    def for_cluster(self) -> Iterator[Step]:
+        """From the new files to the first record."""
+        yield Step(f"{self.directory} now has the files of the cluster {self.layout.cluster_id}")
+        yield from self._for_nodes()
+        yield from self._for_brokers(self.layout.brokers)
+        yield Step("Log in as the administrator, and check the cluster:", [self._login(), f"{self.program} check"])
+
+        broker = shlex.quote(addresses(self.layout.brokers[:1], BROKER_PORT))
+        # Kafka 4.2 has renamed this option (KIP-1147).
+        option = "--command-config" if "streams.version" in self.layout.release.levels else "--producer.config"
+        login = self._path(ADMIN_DIRECTORY, "client.properties")
+        yield Step(
+            "Write a first record, and create a login for an application:",
+            [
+                f"echo hello | kafka-console-producer.sh --bootstrap-server {broker} --topic hello {option} {login}",
+                f"{self.program} init {self._path()} --add-clients NAME",
+            ],
+        )
+        yield self._for_prometheus()
+        yield Step(
+            f"Keep {self.directory / ADMIN_DIRECTORY} secret, and back it up: it has all keys. The certificates expire "
+            f"in {DAYS} days. Before then, renew them, and install the new .pem files:",
+            [f"{self.program} certs renew {self._path(ADMIN_DIRECTORY)}"],
+        )
+        yield Step(recommended.DEMOTION_COST)
+
+    def for_added_brokers(self, brokers: Sequence[Server]) -> Iterator[Step]:
+        """From the new files to running brokers."""
+        names = ", ".join(f"broker {broker.id} on {broker.host}" for broker in brokers)
+        yield Step(f"{self.directory} now has the files of {names}. No other server needs a restart.")
+        yield from self._for_brokers(brokers)
+        yield Step(
+            "Existing partitions stay where they are until `yakt reassign` moves them, and replication factors "
+            "do not change. Check the cluster:",
+            [self._login(), f"{self.program} check"],
+        )
+
+    def for_client(self, name: str) -> Iterator[Step]:
+        """From the new files to an application that may read and write."""
+        written = (
+            f"{self.directory / CLIENTS_DIRECTORY / name} now has the login of {name}: client.properties is for Java, "
+            "and librdkafka.properties for other clients."
+        )
+        if self.layout.is_local:
+            yield Step(written)
+        else:
+            yield Step(
+                f"{written} Copy the directory to the application's host, and run this in it, with its user as USER:",
+                [_install("USER", CLIENT_CONFIG / name, "*.properties *.pem")],
+            )
+
+        operations = {"topic": "CREATE,READ,WRITE", "group": "READ", "transactional-id": "WRITE"}
+        grants = [
+            f"{self.program} acl add {kind}/{name}. --pattern PREFIXED --principal User:CN={name} --operation {allowed}"
+            for kind, allowed in operations.items()
+        ]
+        yield Step(
+            f'The login has no permissions yet. For example, give it all names that start with "{name}.":',
+            [self._login(), *grants],
+        )
+
+    def _for_nodes(self) -> Iterator[Step]:
+        nodes = self.layout.nodes
+        if self.layout.is_local:
+            if missing := missing_packages(HTTP_PACKAGES):
+                yield Step("Install the packages that serve the metrics:", [command_to_install(*missing)])
+            commands = [f"{self.program} serve {self._path(node.host, 'node.toml')}" for node in nodes]
+            yield Step("Start each node in its own terminal:", commands)
+            return
+
+        yield Step(
+            "If you have no wheel of YAKt, build one in its checkout:",
+            ["python3 -m pip wheel --no-deps --wheel-dir dist ."],
+        )
+        yield Step(
+            f"Start the nodes. {self._copy(nodes)}, put the wheel into it, and run this in it:",
+            [
+                "sudo python3 -m venv /opt/yakt",
+                f"sudo /opt/yakt/bin/pip install './yakt-{__version__}-py3-none-any.whl[http,shell]'",
+                "sudo ln -s /opt/yakt/bin/yakt /opt/yakt/bin/yakt-shell /usr/local/bin/",
+                f"sudo useradd --system --home-dir {NODE_STATE} yakt",
+                _install("yakt", NODE_CONFIG, "node* ca.pem"),
+                "sudo install -m 644 yakt.service /etc/systemd/system/",
+                "sudo systemctl enable --now yakt",
+            ],
+        )
+
+    def _for_brokers(self, brokers: Sequence[Server]) -> Iterator[Step]:
+        kafka = f"Kafka {self.layout.release.name} or later"
+        if self.layout.is_local:
+            files = [self._path(broker.host, "server.properties") for broker in brokers]
+            commands = [command for file in files for command in self._format_and_start(file)]
+            yield Step(f"Format and start each broker in its own terminal, with {kafka}:", commands)
+            return
+
+        start = self._format_and_start(f"{BROKER_CONFIG}/server.properties")
+        yield Step(
+            f"Start the brokers. {self._copy(brokers)}, and run this in it. The commands expect {kafka} in /opt/kafka, "
+            "owned by the user kafka. If you have a service for Kafka, start that in place of the last command.",
+            [
+                _install("kafka", BROKER_CONFIG, "server.properties broker*.pem ca.pem"),
+                f"sudo install -d -o kafka {BROKER_STATE} && cd {BROKER_STATE}",
+                *(f"sudo -u kafka /opt/kafka/bin/{command}" for command in start),
+            ],
+        )
+
+    def _format_and_start(self, file: str) -> tuple[str, str]:
+        return (
+            f"kafka-storage.sh format --cluster-id {self.layout.cluster_id} --config {file}",
+            f"kafka-server-start.sh {file}",
+        )
+
+    def _for_prometheus(self) -> Step:
+        job = self._path(ADMIN_DIRECTORY, "prometheus.yml")
+        if self.layout.is_local:
+            return Step("Collect the metrics:", [f"prometheus --config.file {job} --web.listen-address 127.0.0.1:9090"])
+        return Step(
+            f"Add the job in {job} to Prometheus. Copy these three files from that directory to its host, and run:",
+            [_install("prometheus", PROMETHEUS_CONFIG, "prometheus.pem prometheus.key ca.pem")],
+        )
+
+    def _copy(self, servers: Sequence[Server]) -> str:
+        return f"Copy {self.directory / 'HOST'} to each host ({', '.join(server.host for server in servers)})"
+
+    def _login(self) -> str:
+        return f". {self._path(ADMIN_DIRECTORY, 'env')}"
+
+    def _path(self, *parts: str) -> str:
+        """A path in the cluster's directory as one word of a command, which no program takes for an option."""
+        path = str(self.directory.joinpath(*parts))
+        return shlex.quote(f"./{path}" if path.startswith("-") else path)
+
+
+def _install(owner: str, directory: Path, files: str) -> str:
+    return f"sudo install -D -o {owner} -m 600 -t {directory} {files}"
+
+
+def warnings(layout: Layout) -> Iterator[str]:
+    """The risks that follow from the user's choice of servers and release."""
+    if len(layout.nodes) < recommended.VOTERS:
+        yield "With one node, no partition can get a new leader while that node is down. Use three in production."
+    if (rack := _rack_with_majority(layout)) is not None:
+        yield f'Most nodes are in the rack "{rack}", so the quorum stops if it fails. Spread them over three racks.'
+
+    replicas = recommended.replicas_for(len(layout.brokers))
+    if replicas < recommended.REPLICAS:
+        yield (
+            f"With fewer than three brokers, topics get the replication factor {replicas} and min ISR "
+            f"{recommended.min_isr_for(replicas)}, so one lost disk can lose acknowledged records. Use three in "
+            "production."
+        )
+
+    release = layout.release
+    if "transaction.version" not in release.levels:
+        yield (
+            f"With the features of Kafka {layout.release_version}, a delayed commit can make consumers read aborted "
+            "records (KAFKA-17754). Kafka 4.0 prevents that."
+        )
+    if (skipped_markers := recommended.skipped_markers_warning(release.name)) is not None:
+        yield skipped_markers
+
+
+def _rack_with_majority(layout: Layout) -> str | None:
+    """The rack whose failure would stop a quorum of several nodes."""
+    racks = {server.host: server.rack for server in (*layout.nodes, *layout.brokers) if server.rack}
+    node_counts = Counter(racks[node.host] for node in layout.nodes if node.host in racks)
+    return next((rack for rack, count in node_counts.items() if count > max(1, len(layout.nodes) // 2)), None)
