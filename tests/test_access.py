@@ -123,6 +123,7 @@ COMMAND_ROWS: Mapping[str, tuple[str, str]] = {
     "HISTORY": ("topic/t", "DESCRIBE topic/t"),
     "BLAME": ("broker/1", "DESCRIBE cluster/"),
     "DIFF": ("0 1", KNOWN),
+    "CHECK": ("", KNOWN),
     "TIMELINE": ("", "DESCRIBE cluster/"),
     "WHATIF DOWN": ("brokers=[1,2,3]", "DESCRIBE cluster/"),
     "WHATIF EACH": ("broker", "DESCRIBE cluster/"),

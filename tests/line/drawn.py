@@ -45,6 +45,7 @@ VALUES: Mapping[type, Callable[..., st.SearchStrategy[Value]]] = {
     a.HistorySubject: lambda _: _NAMED | _PARTITIONS.filter(lambda name: "/" not in name) | TEXTS.map("user/{}".format),
     a.ReplicaAssignment: lambda _: st.lists(_BROKERS, max_size=3),
     a.BrokerIds: lambda _: _BROKERS,
+    a.Names: lambda kind: st.lists(st.sampled_from(kind.known), min_size=1, max_size=3),
     a.TopicNames: lambda _: st.lists(st.sampled_from(("a", "b.c", "1")), min_size=1, max_size=3),
     a.PartitionName: lambda _: _PARTITIONS,
 }

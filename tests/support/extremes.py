@@ -114,6 +114,7 @@ class Extremes:
             a.AclResource: lambda: self.named(*(f"{word}/" for word in acls.RESOURCE_TYPES)),
             a.PartitionName: self.partition,
             a.BrokerIds: self.brokers,
+            a.Names: lambda: ",".join(self.random.sample(kind.known, self.one_of(1, len(kind.known)))),
             a.TopicNames: lambda: [self.text() for _ in range(self.one_of(0, 1, 2, 30))],
             a.ReplicaAssignment: lambda: [self.brokers(9) for _ in range(self.one_of(0, 1, 1, 2, 2, 300))],
         }

@@ -86,6 +86,14 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
             return text.replace(_SOME_BROKER, f"--bootstrap-server {broker}")
         return self.sentence(text)
 
+    def step(self, command: str) -> str:
+        """Rewrite a command of CHECK: a line of the protocol, a subcommand, or a call of one of Kafka's tools."""
+        if command.startswith("yakt "):
+            return self._with_connection(command.removeprefix("yakt "))
+        if _SOME_BROKER in command and self._asks_brokers:
+            return command.replace(_SOME_BROKER, shlex.join(_flags(self.options)), 1)
+        return self._rewrite(command) or command
+
     def message(self, text: str) -> str:
         """Rewrite the lines that a subcommand prints."""
         return "\n".join(map(self._line_of_message, text.split("\n")))

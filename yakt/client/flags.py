@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
-from yakt.line.arguments import Boolean, OffsetOrTime, shown
+from yakt.line.arguments import Boolean, Names, OffsetOrTime, shown
 from yakt.line.common_options import keys_of, option_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.mistaken_options import find_meant_option
@@ -100,7 +100,7 @@ def translate_flags(
             if value in ("", '""'):
                 _refuse_empty_target(spec, name, option)
                 warn(f"{name} is empty")
-            items.append(f"{option.key}={value}")
+            _add_option(items, option, value)
         elif name == CONFIG and takes_configs(spec):
             items.append(_config_item(spec, value if equals else next(rest, "")))
         elif in_shell and not equals and _count_arguments(items) < required and _find_meant(spec, name) is None:
@@ -108,6 +108,15 @@ def translate_flags(
         else:
             raise ValueError(_explain_unknown(spec, name, in_shell=in_shell))
     return items
+
+
+def _add_option(items: list[str], option: Option, value: str) -> None:
+    """Append an option. A repeated flag for names adds to the first, as in `--ignore a --ignore b`."""
+    for place, item in enumerate(items):
+        if isinstance(option.type, Names) and item.startswith(f"{option.key}="):
+            items[place] = f"{item},{value}"
+            return
+    items.append(f"{option.key}={value}")
 
 
 def _refuse_empty_target(spec: CommandSpec, flag: str, option: Option) -> None:

@@ -22,6 +22,11 @@ if TYPE_CHECKING:
     from yakt.line.replies import ReplyFormat, ReplyLine
     from yakt.metadata.answers import Result
 
+_NODE_WITHOUT_CHECK = (
+    "yakt: nothing was checked, because this node runs YAKt 0.7.0 or earlier: name an upgraded node with --server, "
+    "or check the features and topics with --bootstrap-server"
+)
+
 
 def wants_raw_lines() -> bool:
     """Whether `$YAKT_RAW` asks for the lines of the protocol."""
@@ -50,6 +55,7 @@ class Printer:
         self._advised: list[str] = []
         self.renderer = None if self._dialect is None else _open_renderer(self.output, self._dialect)
         self.pages = Pages(command.line if self.renderer is None else self.renderer.begin(command.line))
+        self._is_check = command.line.upper().split()[:1] == ["CHECK"]
         self.is_within_page = False
         """Whether rows of the current page have been printed, so that asking again would repeat them."""
 
@@ -58,7 +64,9 @@ class Printer:
         if not lines:
             return
         self.is_within_page = True
-        if self.renderer is None:  # two spaces mark text for people
+        if self._is_check and self._dialect is not None:
+            self._show_check(lines, self._dialect)
+        elif self.renderer is None:  # two spaces mark text for people
             self.output.write("".join([f"{printable_line(line.removeprefix(b'  '))}\n" for line in lines]))
             if self._dialect is not None:
                 for text in (printable_line(line[2:]) for line in lines if line.startswith(b"  ")):
@@ -66,6 +74,18 @@ class Printer:
         else:
             for line in lines:
                 self.renderer.show_text(line)
+
+    def _show_check(self, lines: Sequence[bytes], dialect: "Dialect") -> None:
+        """Findings are prose, which is hard to read as lines of the protocol. So they do not need the renderer."""
+        from yakt.client.findings import show_finding, show_verdict
+        from yakt.client.replies import parse_line
+
+        console = StyledOutput(self.output, is_terminal=True)
+        for line in map(parse_line, lines):
+            if line.kind == "ok":
+                show_verdict(console, line.pairs)
+            else:
+                show_finding(console, dialect, line.pairs)
 
     def end_page(self, end: bytes) -> bytes | None:
         """See `Pages.take_end`. No more pages are needed once the reader has closed the pipe."""
@@ -89,7 +109,9 @@ class Printer:
         self.flush()
         if self.pages.note:
             complain(f"yakt: {self.pages.note}")
-        if self.renderer is not None:
+        if self._is_check and self._dialect is not None and is_ok:
+            self._show_check([end], self._dialect)
+        elif self.renderer is not None:
             self.renderer.show_text(end)
         elif is_ok or self._as_json:
             self.output.write(f"{text}\n")
@@ -104,6 +126,8 @@ class Printer:
                 self._add_advice(line, self._dialect)
             elif is_ok and "warning" in line.pairs:  # standard output often goes to a program, or nowhere
                 self.warn(str(line.pairs["warning"]))
+            if self._is_check and line.name == "UNKNOWN_COMMAND":
+                complain(_NODE_WITHOUT_CHECK)
             status = status_of_end(line)
         if self.output.failure is not None:
             complain(f"yakt: the reply could not be written: {self.output.failure.strerror}")

@@ -4,7 +4,7 @@ import socket
 from collections.abc import Iterable, Iterator
 
 from yakt.config.remarks import notation_warnings
-from yakt.config.settings import Config
+from yakt.config.settings import Config, Listener
 from yakt.net.address import Address
 from yakt.net.listening import find_address_problem, is_loopback, is_name
 
@@ -99,13 +99,25 @@ def _kafka_refusal(config: Config) -> str | None:
     )
 
 
+def ports_without_tls(config: Config) -> tuple[str, ...]:
+    """The tables of the listeners that accept connections from other machines without TLS."""
+    return tuple(name for name, listener in _beyond_loopback(config) if listener.tls is not True)
+
+
+def ports_without_login(config: Config) -> tuple[str, ...]:
+    """The tables of the listeners that serve anonymous clients on other machines. Peers log in by TLS alone."""
+    if config.access.required:
+        return ()
+    return tuple(name for name, listener in _beyond_loopback(config) if name != "peer" and not listener.has_sasl)
+
+
+def _beyond_loopback(config: Config) -> list[tuple[str, Listener]]:
+    return [(name, listener) for name, listener in config.listeners.items() if not is_loopback(listener.listen.host)]
+
+
 def _exposure(config: Config) -> str | None:
     """Return a warning if the node listens beyond this machine without TLS, or accepts peers without TLS."""
-    exposed = [
-        f"{name} {listener.listen}"
-        for name, listener in config.listeners.items()
-        if listener.tls is not True and not is_loopback(listener.listen.host)
-    ]
+    exposed = [f"{name} {config.listeners[name].listen}" for name in ports_without_tls(config)]
     if not exposed:
         return None
     return (
@@ -116,15 +128,9 @@ def _exposure(config: Config) -> str | None:
 
 def _no_login(config: Config) -> str | None:
     """Return a warning if the node serves remote clients over TLS, but does not authenticate them."""
-    exposed = [
-        f"{name} {listener.listen}"
-        for name, listener in config.listeners.items()
-        if name in ("line", "http") and listener.tls is True and not is_loopback(listener.listen.host)
-    ]
-    kafka = config.kafka
-    if kafka is not None and kafka.tls and not kafka.has_sasl and not is_loopback(kafka.listen.host):
-        exposed.append(f"kafka {kafka.listen}")
-    if config.access.required or not exposed:
+    listeners = config.listeners
+    exposed = [f"{name} {listeners[name].listen}" for name in ports_without_login(config) if listeners[name].tls]
+    if not exposed:
         return None
     return (
         f"ports are open to all: anyone who can reach {', '.join(exposed)} can read and change everything "

@@ -362,6 +362,11 @@ def _known_defaults(settings: ControllerSettings) -> dict[str, str]:
     return known
 
 
+def is_protected(policies: Iterable[TopicPolicy], topic: str) -> bool:
+    """Whether a policy with `protected = true` applies to a topic of this name."""
+    return any(policy.protected and re.match(_expression_of(policy), topic) for policy in policies)
+
+
 def _expression_of(policy: TopicPolicy) -> str:
     """The regular expression for the names to which a policy applies.
 

@@ -475,6 +475,23 @@ class TopicNames(_WrittenPlainly, frozen=True):
         return tuple(str(name).strip() for name in names)
 
 
+class Names(_WrittenPlainly, frozen=True):
+    """Some of the `known` names, with commas between them or as a list. They are too many to show in a usage."""
+
+    known: tuple[str, ...]
+    form: str = "name,…"
+    choices: tuple[str, ...] = ()
+
+    def read(self, value: Value) -> tuple[str, ...]:
+        """See `ArgumentType.read`."""
+        items = value if isinstance(value, list) else str(value).strip("[]").split(",")
+        names = tuple(filter(None, (str(item).strip() for item in items)))
+        for name in names:
+            if name not in self.known:
+                raise ValueError(f"has the unknown name {shown(name)}; choose from {', '.join(self.known)}")
+        return names
+
+
 class ReplicaAssignment(msgspec.Struct, frozen=True):
     """The replicas of each partition, `[[1,2],[2,1]]`."""
 

@@ -5,6 +5,7 @@ from yakt.line.common_options import LIMIT
 from yakt.line.connection_commands import Auth, Hello, Help, Ping, Quit, Unwatch, Watch, ZooKeeperWord
 from yakt.line.nouns.acls import ACLS
 from yakt.line.nouns.brokers import BROKERS
+from yakt.line.nouns.check import CHECK
 from yakt.line.nouns.common_arguments import ID
 from yakt.line.nouns.configs import CONFIGS
 from yakt.line.nouns.features import FEATURES
@@ -467,4 +468,5 @@ COMMANDS = Registry(
     + _SECURITY
     + _CHANGES
     + WHAT_IF
+    + CHECK
 )

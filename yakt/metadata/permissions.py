@@ -202,6 +202,9 @@ PERMISSIONS: Mapping[type, Permission] = {
         f"{_DESCRIBE.text}; only partitions of topics that you may DESCRIBE are listed", _DESCRIBE.needs, True
     ),
     q.WhatIfEach: _DESCRIBE,
+    q.CheckCluster: Permission(
+        f"{_NOTHING}; a complete check needs DESCRIBE and DESCRIBE_CONFIGS on cluster/ and on all topics", _KNOWN.needs
+    ),
     q.FindTimes: _KNOWN,
     q.FindOffset: _KNOWN,
     q.FindChange: _KNOWN,

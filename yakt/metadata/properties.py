@@ -137,6 +137,7 @@ PROPERTIES: Mapping[type, Properties] = {
     q.ShowTimeline: Properties("admin", is_slow=True, rows=lambda query: query.parts),
     q.WhatIfDown: _SLOW_LIST,
     q.WhatIfEach: _SLOW_LIST,
+    q.CheckCluster: _SLOW,
     q.ShowQuorum: _LEADER_QUESTION,
     q.ShowFigures: _LEADER_QUESTION,
     q.TransferLeadership: msgspec.structs.replace(_ACTION, is_forwarded=True),

@@ -364,6 +364,17 @@ class WhatIfEach(msgspec.Struct, frozen=True, gc=False):
     except_unavoidable: bool = False
 
 
+class CheckCluster(msgspec.Struct, frozen=True, gc=False):
+    """CHECK: the risks in the configuration, without the findings whose codes are in `ignore`.
+
+    Each finding names at most `examples` topics. `min_isr` as in WhatIfDown.
+    """
+
+    ignore: tuple[str, ...] = ()
+    min_isr: int | None = None
+    examples: int = 3
+
+
 class CreateSnapshot(msgspec.Struct, frozen=True, gc=False):
     """SNAPSHOT CREATE. `wait` delays the answer until the snapshot is complete.
 
@@ -411,6 +422,7 @@ AdminCommand: TypeAlias = (
     | ShowTimeline
     | WhatIfDown
     | WhatIfEach
+    | CheckCluster
     | CreateSnapshot
     | ListSnapshots
     | VerifySnapshot

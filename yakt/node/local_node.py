@@ -1,6 +1,6 @@
 """A node of the quorum: the view of its own replica, which also takes writes."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import attrs
 import trio
@@ -14,6 +14,7 @@ from yakt.image.access import Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Result
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.findings import NodeProfile
 from yakt.metadata.queries import ListFeatures
 from yakt.metadata.reasons import Reason
 from yakt.metadata.request import Request
@@ -44,6 +45,8 @@ class LocalNode(ReplicaView):
     """By node id, for HEALTH: how that node differs from this one where it should not, and whether it runs twice."""
     certificate_troubles: Callable[[], list[Reason]] = list
     """Returns, for HEALTH, why others cannot connect: certificates and advertised addresses."""
+    connected_profiles: Callable[[], Mapping[int, NodeProfile | None]] = dict
+    """Returns `node_profiles`."""
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None
     """Temporarily admits the node with this id as a peer, if its certificate is valid for the host of this address."""
     slots: CatchUpSlots = attrs.Factory(CatchUpSlots)
@@ -99,6 +102,9 @@ class LocalNode(ReplicaView):
         REGISTER have no such files."""
         brokers = self.present.image.brokers.rows()
         return self.settings.min_insync_replicas > 1 or all(is_simulated(one, self.settings) for one in brokers)
+
+    def node_profiles(self) -> Mapping[int, NodeProfile | None]:
+        return self.connected_profiles()
 
     def asks_leader_about(self, subject: Entity | TopicPartition) -> bool:
         """Only the leader knows the sessions of brokers, and which registrations it has refused."""

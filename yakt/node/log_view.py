@@ -6,7 +6,7 @@ A view by itself is no part of the quorum that writes the log, and takes no writ
 
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from math import inf
 
@@ -23,6 +23,7 @@ from yakt.image.image import MetadataImage
 from yakt.logfiles.findings import FileFinding, doubts_about
 from yakt.metadata.answers import Answer, Pairs, Result
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.findings import NodeProfile
 from yakt.metadata.queries import ListFeatures
 from yakt.metadata.reasons import Reason
 from yakt.metadata.request import Options, Request
@@ -176,6 +177,10 @@ class LogView(ABC):
     def is_live(self) -> bool:
         """Whether the log belongs to a running cluster."""
         return False
+
+    def node_profiles(self) -> Mapping[int, NodeProfile | None] | None:
+        """For CHECK, the settings of this node and of those that are connected to it; None outside a quorum."""
+        return None
 
     async def voter_reports(self) -> Reports | None:
         """The leader's reports on its voters, for a node outside the quorum; None if the leader cannot be asked."""

@@ -20,6 +20,7 @@ from yakt.metadata.moments import Moment
 from yakt.metadata.properties import PROPERTIES
 from yakt.metadata.request import NO_ORIGIN, Options, Origin, Request
 from yakt.node import admin
+from yakt.node.checks import Checks
 from yakt.node.errors import failed_to_answer, no_leader, timed_out
 from yakt.node.forecasts import Forecasts
 from yakt.node.interface import Submission, Watcher
@@ -48,6 +49,7 @@ class ReadService:
         self.view = view
         self._hub = WatchHub(view.history)
         self._forecasts = Forecasts(view, self._voter_reports)
+        self._checks = Checks(view)
         self._nursery = nursery
         self._slow_count = 0
         self._is_turn_ending = False
@@ -218,6 +220,8 @@ class ReadService:
     async def _answer_admin(self, request: Request, viewer: Viewer) -> Result:
         if isinstance(request.command, queries.WhatIfDown | queries.WhatIfEach):
             return await self._forecasts.answer(request.command, request.options, viewer)
+        if isinstance(request.command, queries.CheckCluster):
+            return await self._checks.answer(request.command, request.options, viewer)
         return await admin.answer(self.view, request, viewer)
 
     async def _fetch(self, request: Request, fetch: queries.FetchChanges, viewer: Viewer) -> Result:

@@ -145,6 +145,7 @@ IDENTITY = struct_of(
     kafka_protocol=field(INT16, tag=4),
     security=field(STRING, tag=5),
     standing=field(NULLABLE(_PEER_STATE), tag=6),
+    profile=field(STRING, tag=7),
 )
 WELCOME = struct_of(
     Welcome,

@@ -145,6 +145,11 @@ class Links:
         member = self.members.get(node)
         return member.known if member is not None else None
 
+    def current_hellos(self) -> list[Identity]:
+        """The hellos of this node and of all connected ones. Any other node may return with different settings."""
+        connected = (member for _, member in self.members.items() if member.dialled or member.accepted)
+        return [self._end.me, *(member.known for member in connected if member.known is not None)]
+
     def statistics(self) -> tuple[LinkStatistics, ...]:
         """The state of the links with each node that this one dials, in the order of node ids."""
         return tuple(

@@ -63,6 +63,8 @@ class Identity:
     them."""
     standing: raft.PeerState | None = None
     """The node's lineage and voters; None from a node that does not send them."""
+    profile: str = ""
+    """The settings that CHECK judges, as `yakt.server.profiles` writes them; empty if the node does not send them."""
 
     @property
     def key(self) -> ReplicaKey:

@@ -16,7 +16,7 @@ def upgrade_advice(state: State, voters: Container[int], min_isr: int | None) ->
 
     `min_isr` is min.insync.replicas in the brokers' files, or None if that is unknown.
     """
-    levels = _newer_levels(state, voters)
+    levels = newer_levels(state, [row.features for row in state.brokers.rows()], voters)
     pairs: Pairs = {}
     if ELR_VERSION in levels and _may_lower_min_isr(state, min_isr):
         del levels[ELR_VERSION]
@@ -39,16 +39,16 @@ def _may_lower_min_isr(state: State, min_isr: int | None) -> bool:
     return after is None or any(value > after for value in filter(None, own))
 
 
-def _newer_levels(state: State, voters: Container[int]) -> dict[str, int]:
+def newer_levels(state: State, of_brokers: Sequence[Sequence[BrokerFeature]], voters: Container[int]) -> dict[str, int]:
     """The highest level of each feature that all brokers and voters support, where it is above the present one.
 
     Empty without brokers, as nobody knows which ones will come. kraft.version is left out: it is about how brokers find
     the nodes.
     """
-    if not len(state.brokers):
+    if not of_brokers:
         return {}
     registered: list[Sequence[BrokerFeature | ControllerFeature]] = [
-        *(row.features for row in state.brokers.rows()),
+        *of_brokers,
         *(row.record.features for row in state.controllers.rows() if row.record.controller_id in voters),
     ]
     found = {}

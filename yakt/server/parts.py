@@ -32,6 +32,7 @@ from yakt.server.certificates import CertificateKeeper
 from yakt.server.environment import ServerEnvironment
 from yakt.server.listeners import OpenListener, open_listener
 from yakt.server.peer_requests import PeerEventHandler
+from yakt.server.profiles import decode_profiles, encode_profile
 from yakt.server.registration import FEATURES, endpoints_of, registration_of, security_settings, settings_hash
 from yakt.server.settings import access_rules, controller_settings, log_settings, peer_security, raft_config
 from yakt.storage.store import Store
@@ -85,6 +86,7 @@ def identity_of(config: Config, store: Store, listeners: Listeners) -> Identity:
         release=__version__,
         peer=str(listeners.peer.address),
         security=security_settings(config),
+        profile=encode_profile(config),
         kafka_protocol=0 if config.kafka is None else PROTOCOLS.index(config.kafka.security_protocol),
     )
 
@@ -147,6 +149,7 @@ def assemble(
         standing=lambda: driver.core.standing,
         repairs=RepairServer(lambda: offer_of(driver.core, store), StoreSource(store)),
     )
+    service.node.connected_profiles = lambda: decode_profiles(environment.links.current_hellos())
     environment.voters_changed()
     if keeper is not None:
         keeper.logged_hosts = environment.links.members.logged_hosts

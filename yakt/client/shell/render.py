@@ -6,6 +6,7 @@ All text is escaped with `printable` before it is printed.
 from contextlib import suppress
 
 from yakt.client.dialect import Dialect
+from yakt.client.findings import show_finding, show_verdict
 from yakt.client.output import POLICY_ADVICE, printable_line, wrap_line
 from yakt.client.pages import has_option
 from yakt.client.replies import parse_line
@@ -99,6 +100,9 @@ class Renderer:
 
     def show(self, line: ReplyLine) -> None:
         """Show one line of a reply, or an event."""
+        if line.kind == "data" and line.name == "finding":
+            show_finding(self._console, self.dialect, line.pairs)
+            return
         if line.kind == "data" and ("say" not in line.pairs or self._command.startswith("LOG ")):  # LOG needs offsets
             line = acl_rows.deleted_acl(line, self._looked_up)
             rows_max = acl_rows.SORTED_MAX if self._command.startswith("ACL ") else ROWS_MAX
@@ -117,6 +121,8 @@ class Renderer:
                 self._print_wrapped(self.dialect.finding(str(line.pairs["text"])))
             case "event":
                 self._show_event(line)
+            case "ok" if self._command.startswith("CHECK "):
+                show_verdict(self._console, line.pairs)
             case "ok":
                 self._show_ok(line.pairs)
             case "err":

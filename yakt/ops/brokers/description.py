@@ -31,6 +31,8 @@ from yakt.queries.quorum_outlook import Outlook, Reports, survey
 Eligible: TypeAlias = dict[tuple[str, int], tuple[tuple[int, ...], tuple[int, ...]]]
 """The ELR and the last known ELR of the partitions that have either."""
 REPLICA_LAG = "replica.lag.time.max.ms"
+DEFAULT_REPLICATION = "default.replication.factor"
+PERMISSIONS = "the user in --command-config needs Describe and DescribeConfigs on the cluster and on all topics"
 CONFLUENT_METADATA_VERSION = "confluent.metadata.version"
 """Confluent Server reports this feature instead of metadata.version, with levels of its own. A verdict uses the level
 only to rule out older ways to complete a reassignment. Without one, `what_if.completions_of` assumes the worst way.
@@ -52,6 +54,11 @@ class Doubt(NamedTuple):
     text: str
     is_lasting: bool = False
     broker: int | None = None
+
+    @property
+    def is_denial(self) -> bool:
+        """Whether the user lacks a permission."""
+        return self.text.endswith(PERMISSIONS)
 
 
 class Quorum:
@@ -83,9 +90,11 @@ class Description(msgspec.Struct, frozen=True, kw_only=True):
     eligible: Eligible = {}
     topic_configs: Mapping[str, Mapping[str, str]] = {}
     """The configs that are set on each topic itself."""
+    withheld_configs: frozenset[str] = frozenset()
+    """The topics whose configs the brokers did not describe."""
     broker_configs: Mapping[int, Mapping[str, EffectiveConfig]] = {}
     replication_configs: Mapping[int, Mapping[str, str]] = {}
-    """Each broker's replica.lag.time.max.ms and throttle rates, as far as it reports them."""
+    """Each broker's replica.lag.time.max.ms, default.replication.factor and throttle rates, if it reports them."""
     refilling: frozenset[int] = frozenset()
     """The live brokers that have offline replicas although none of their log directories has failed."""
     may_alter: bool = True
@@ -109,7 +118,7 @@ class DescribedCluster:
 
     def __init__(self, description: Description) -> None:
         self.description = description
-        self.image = _image_of(description)
+        self.image = image_of(description)
         quorum = description.quorum
         self.outlook: Outlook = survey(self.image, None, None if quorum is None else quorum.reports, is_present=True)
         minimums = (int(configs[MIN_INSYNC_REPLICAS].value) for configs in description.broker_configs.values())
@@ -137,7 +146,8 @@ class DescribedCluster:
         return forecast
 
 
-def _image_of(description: Description) -> MetadataImage:
+def image_of(description: Description) -> MetadataImage:
+    """The described state."""
     image, records = MetadataImage(), records_of(description)
     while batch := list(islice(records, BATCH_RECORDS)):
         image.stop_reporting()

@@ -20,10 +20,12 @@ from yakt.kafka.apis import Api
 from yakt.kafka.client import KafkaError, KafkaRefusalError, UnsupportedError
 from yakt.kafka.messages import cluster
 from yakt.kafka.messages.connections import ApiVersionsRequest, ApiVersionsResponse
+from yakt.metadata.features import METADATA_VERSION
+from yakt.metadata.records import BrokerFeature
 from yakt.net.address import Address
 from yakt.ops.brokers.admin import QUORUM_REQUEST, Failure, for_each_broker
 from yakt.ops.brokers.broker_links import METADATA, ONLY_BROKERS, BrokerLinks, ContactLost, some_reasons
-from yakt.ops.brokers.description import Doubt, Quorum
+from yakt.ops.brokers.description import PERMISSIONS, Doubt, Quorum
 
 ANSWER_S = 4.0
 """How long a broker may take to answer a small request. This is well below Kafka's session timeout of 9 s."""
@@ -32,7 +34,6 @@ SEARCH_S = 15.0
 """After this time, the search for a current broker tries no further address."""
 TRIES_MAX = 3
 """How many brokers may answer without being current before the search gives up."""
-PERMISSIONS = "the user in --command-config needs Describe and DescribeConfigs on the cluster and on all topics"
 NO_KRAFT = Doubt(
     "the cluster runs in ZooKeeper mode, or is not Apache Kafka: its brokers describe no KRaft quorum, so their "
     "metadata may be out of date. WHATIF and yakt roll need KRaft mode",
@@ -91,6 +92,20 @@ async def ask_each(
 
     await for_each_broker(brokers, ask_one)
     return dict(sorted(doubts.items()))
+
+
+async def supported_features(links: BrokerLinks, brokers: Mapping[int, Address]) -> dict[int, list[BrokerFeature]]:
+    """The feature levels that each broker supports. A broker that does not answer, or names no release, is left out."""
+    found = {}
+
+    async def ask(broker_id: int, address: Address) -> None:
+        response: ApiVersionsResponse = await ask_briefly(links, address, apis.API_VERSIONS, _VERSIONS)
+        features = [BrokerFeature(one.name, one.min_version, one.max_version) for one in response.supported_features]
+        if any(feature.name == METADATA_VERSION for feature in features):
+            found[broker_id] = features
+
+    await ask_each(brokers, ask)
+    return found
 
 
 class Prober:

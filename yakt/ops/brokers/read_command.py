@@ -16,14 +16,17 @@ from yakt.client.printing import Printer, print_replies
 from yakt.client.servers import parse_addresses
 from yakt.errors import RefusedError
 from yakt.line.grammar import parse
-from yakt.metadata.answers import Result
+from yakt.metadata.answers import Answer, Result
 from yakt.metadata.entities import TopicPartition
 from yakt.metadata.printable import printable
-from yakt.metadata.queries import Explain
+from yakt.metadata.queries import CheckCluster, Explain
+from yakt.metadata.request import Request
+from yakt.net.address import Address
 from yakt.ops.brokers.broker_links import ContactLost, Unreachable
+from yakt.ops.brokers.check import check_cluster
 from yakt.ops.brokers.cluster_arguments import open_links
 from yakt.ops.brokers.description import DescribedCluster, Description
-from yakt.ops.brokers.liveness import Prober
+from yakt.ops.brokers.liveness import Prober, supported_features
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.brokers.reads import Read, Reads, read_of
 from yakt.ops.brokers.replica_logs import ask_replicas
@@ -49,8 +52,11 @@ def run(words: Sequence[str]) -> int:
     def answer(line: str) -> Result:
         nonlocal reads
         parsed = parse(line.encode(errors="surrogateescape"))
+        request = None if parsed is None else parsed.request
         try:
-            read, min_offset = read_of(None if parsed is None else parsed.request)
+            if isinstance(request, Request) and isinstance(request.command, CheckCluster):
+                return trio.run(_check, arguments, request.command)
+            read, min_offset = read_of(request)
             if reads is None:
                 description, replica_logs = trio.run(_describe, arguments, read)
                 warnings.extend(doubt.text for doubt in description.doubts)
@@ -92,3 +98,18 @@ async def _describe(arguments: argparse.Namespace, read: Read) -> tuple[Descript
         if isinstance(read, Explain) and isinstance(read.subject, TopicPartition):
             return description, await ask_replicas(links, description, read.subject)
         return description, NOT_ASKED
+
+
+async def _check(arguments: argparse.Namespace, question: CheckCluster) -> Answer:
+    async with open_links(arguments, "yakt") as links:
+        description = await describe_cluster(Prober(links))
+        silent = {doubt.broker for doubt in description.doubts}
+        answering = {
+            broker_id: Address(broker.host, broker.port)
+            for broker_id, broker in description.brokers.items()
+            if not broker.is_fenced and broker_id not in silent
+        }
+        supported = await supported_features(links, answering)
+    for caveat in description.caveats:
+        complain(f"yakt: warning: {caveat}")
+    return check_cluster(description, supported, question)

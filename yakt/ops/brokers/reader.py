@@ -21,13 +21,21 @@ from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.net.address import Address
 from yakt.ops.brokers.admin import FENCED_BROKERS_SINCE, RESOURCES_MAX, TIMEOUT_MS, chunks, log_dir_of
 from yakt.ops.brokers.broker_links import DESCRIBE_CLUSTER, METADATA, BrokerLinks, ContactLost
-from yakt.ops.brokers.description import CONFLUENT_METADATA_VERSION, REPLICA_LAG, Description, Doubt, Eligible
-from yakt.ops.brokers.liveness import NO_KRAFT, PERMISSIONS, Liveness, Prober, ask_briefly, ask_each, check_error
+from yakt.ops.brokers.description import (
+    CONFLUENT_METADATA_VERSION,
+    DEFAULT_REPLICATION,
+    PERMISSIONS,
+    REPLICA_LAG,
+    Description,
+    Doubt,
+    Eligible,
+)
+from yakt.ops.brokers.liveness import NO_KRAFT, Liveness, Prober, ask_briefly, ask_each, check_error
 from yakt.ops.brokers.model import LIST_KEYS, RATE_KEYS, LogDir, undescribed
 
 ATTEMPTS = 3
 KEYS = (MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION)
-REPLICATION_KEYS = (REPLICA_LAG, *RATE_KEYS)
+REPLICATION_KEYS = (REPLICA_LAG, DEFAULT_REPLICATION, *RATE_KEYS)
 AUTHORIZER = "authorizer.class.name"
 _DELETED = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
@@ -53,6 +61,7 @@ class _Reading:
         self._liveness = liveness
         self._doubts = [*filter(None, [liveness.doubt]), *liveness.silent.values()]
         self._replication_configs: dict[int, dict[str, str]] = {}
+        self._withheld_configs: set[str] = set()
 
     async def run(self) -> Description:
         liveness, features = self._liveness, self._features()
@@ -90,6 +99,7 @@ class _Reading:
             reassignments=reassignments,
             eligible=eligible,
             topic_configs=topic_configs,
+            withheld_configs=frozenset(self._withheld_configs),
             broker_configs=broker_configs,
             replication_configs=self._replication_configs,
             refilling=refilling,
@@ -208,7 +218,9 @@ class _Reading:
                 raise KafkaError("DescribeConfigs has left out some topics")
             for result in response.results:
                 own = {one.name: one.value for one in result.configs if one.config_source == ConfigSource.TOPIC}
-                if self._is_described(apis.DESCRIBE_CONFIGS, result.error_code) and own:
+                if not self._is_described(apis.DESCRIBE_CONFIGS, result.error_code):
+                    self._withheld_configs.add(result.resource_name)
+                elif own:
                     found[result.resource_name] = own
         return found
 

@@ -48,10 +48,10 @@ def read_of(request: object) -> tuple[Read, int]:
             return command, request.options.min_offset or 0
     raise RefusedError(
         "INVALID_REQUEST",
-        "nothing was sent: --bootstrap-server only reads the present state, with WHATIF, EXPLAIN of a partition or "
-        "broker, SUMMARY, QUORUM SHOW, PARTITION LIST, and LIST and SHOW of brokers and topics. For other reads, "
-        "throttles and past states, run yakt follow, and give its line port as --server. For changes, name a YAKt "
-        "node with --server HOST:PORT, where PORT is its line port, such as 7201, or use Kafka's tools",
+        "nothing was sent: --bootstrap-server only reads the present state, with CHECK, WHATIF, EXPLAIN of a "
+        "partition or broker, SUMMARY, QUORUM SHOW, PARTITION LIST, and LIST and SHOW of brokers and topics. "
+        "For other reads, throttles and past states, run yakt follow, and give its line port as --server. For changes, "
+        "name a YAKt node with --server HOST:PORT, where PORT is its line port, such as 7201, or use Kafka's tools",
     )
 
 

@@ -1,0 +1,265 @@
+"""CHECK on a controller in memory. Advice is followed as it is given, from the top."""
+
+import re
+from pathlib import Path
+
+import attrs
+import pytest
+from msgspec.structs import replace
+
+from tests.controller.cluster import SETTINGS, Cluster
+from tests.controller.features import OURS, controller
+from tests.controller.typed_lines import run
+from yakt.image.access import AccessRules
+from yakt.metadata import records as r
+from yakt.metadata.findings import CODES, NodeProfile
+from yakt.metadata.kafka_releases import parse_release
+from yakt.metadata.queries import CheckCluster
+from yakt.metadata.rows import BROKER_CONFIG
+from yakt.queries.check import Check
+from yakt.queries.check.facts import BrokerFacts, Facts
+from yakt.queries.check.topics import PIECE
+from yakt.queries.explain import is_simulated
+
+MIN_ISR, UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
+GOOD_NODE = NodeProfile(
+    ports_without_tls=(),
+    ports_without_login=(),
+    requires_login=True,
+    allows_without_acl=False,
+    has_metrics=True,
+    default_replication=3,
+    allows_unclean_elections=False,
+    detects_crashes=True,
+    demotes_brokers=True,
+    protects_internal_topics=True,
+)
+NODES = dict.fromkeys((91, 92, 93), GOOD_NODE)
+
+
+def cluster_with(*lines, racks="abca"):
+    cluster = Cluster()
+    for broker_id, rack in enumerate(racks, 11):
+        cluster.broker(broker_id, rack=rack.strip() or None, protocol="SSL")
+    for line in lines:
+        run(cluster, line)
+    return cluster
+
+
+def cluster_of_releases(*releases):
+    """The brokers also support the features that their release has only as a preview."""
+    cluster = Cluster(attrs.evolve(SETTINGS, controller_ids=frozenset({1})))
+    for broker_id, release in enumerate(releases, 11):
+        ranges = (OURS if release >= "4" else {}) | {"metadata.version": (7, parse_release(release).metadata_version)}
+        features = tuple(r.BrokerFeature(name, *levels) for name, levels in ranges.items())
+        points = (r.BrokerEndpoint("SSL", "b", 9092, 1),)
+        incarnation, disk = cluster.new_uuid(), cluster.new_uuid()
+        cluster.write(
+            r.RegisterBrokerRecord(broker_id, incarnation, 1, points, features, None, False, log_dirs=(disk,))
+        )
+    return cluster
+
+
+def start_check(cluster, ignore=(), examples=3, **facts):
+    real = [row for row in cluster.image.brokers.rows() if not is_simulated(row, cluster.settings)]
+    brokers = {row.id: BrokerFacts(features=row.features) for row in real}
+    usual = {"offset": 7, "brokers": brokers, "min_isr": 2, "voters": tuple(NODES), "nodes": NODES, "kraft_version": 1}
+    return Check(cluster.image, Facts(**usual | facts), CheckCluster(ignore, examples=examples))
+
+
+def answer(cluster, **options):
+    check = start_check(cluster, **options)
+    list(check.work_out(cluster.image.topics.sorted_keys()))
+    return check.answer()
+
+
+def found(cluster, **options):
+    """The findings by code, without the notes."""
+    reply = answer(cluster, **options)
+    findings = {row.pairs["code"]: row.pairs for row in reply.rows if row.pairs["severity"] != "note"}
+    assert reply.pairs["safe"] is not bool(findings)
+    assert [*reply.pairs["risks"], *reply.pairs["unchecked"]] == list(findings)
+    return findings
+
+
+def follow(cluster, **options):
+    commands = [command for finding in found(cluster, **options).values() for command in finding["commands"]]
+    run(cluster, *commands)
+    return commands
+
+
+@pytest.mark.parametrize(
+    ("topic", "min_isr", "codes"),
+    [
+        ("t assignment=[[11,12,13]]", 2, []),
+        ("t assignment=[[11,12]]", 1, []),
+        ("t assignment=[[11]]", 2, ["single_replica"]),
+        ("t assignment=[[11]]", None, ["single_replica"]),
+        ("t assignment=[[11,12,13]]", 1, ["min_isr_one"]),
+        ("t assignment=[[11,12,13]]", None, ["min_isr_unknown"]),
+        ("t assignment=[[11,12,13]]", 3, ["no_spare_replica"]),
+        ("t assignment=[[11,12]]", 5, ["no_spare_replica"]),
+        (f"t assignment=[[11,12,13]] config.{MIN_ISR}=2", None, []),
+        (f"t assignment=[[11,12,13]] config.{MIN_ISR}=1", 2, ["min_isr_one"]),
+        (f"t assignment=[[11,12,13]] config.{UNCLEAN}=TRUE", 1, ["unclean_elections", "min_isr_one"]),
+        ("t assignment=[[11,12],[11,14]]", 1, ["single_rack"]),
+        ("__consumer_offsets assignment=[[11]]", 1, ["internal_topic_replicas"]),
+        ("__transaction_state assignment=[[11,12]]", 1, ["internal_topic_replicas"]),
+    ],
+)
+def test_the_risks_of_a_topic(topic, min_isr, codes):
+    assert list(found(cluster_with(f"TOPIC CREATE {topic}"), min_isr=min_isr)) == codes
+
+
+def test_a_replica_that_is_still_being_added_does_not_count():
+    cluster = cluster_with("TOPIC CREATE t assignment=[[11]]", "PARTITION REASSIGN t:0 replicas=[11,12,13]")
+    assert list(found(cluster)) == ["single_replica"]
+
+
+def test_racks_count_only_if_there_are_several_and_a_missing_one_is_unknown():
+    topic = "TOPIC CREATE t assignment=[[11,12,13]]"
+    assert not found(cluster_with(topic, racks="aaa"))
+    assert not found(cluster_with(topic, racks="   "))
+    cluster = cluster_with(topic, racks="aa b")
+    assert list(found(cluster)) == ["racks_unknown"]
+    run(cluster, "BROKER CHANGE 13 rack=c")
+    assert not found(cluster)
+
+
+def test_many_topics_share_a_finding_and_one_command_ends_it():
+    cluster = cluster_with(*(f"TOPIC CREATE t{n} partitions=2 replication=3" for n in range(9)))
+    finding = found(cluster, min_isr=1, examples=2)["min_isr_one"]
+    assert (finding["count"], finding["examples"]) == (9, ["t0", "t1"])
+    assert follow(cluster, min_isr=1) == [f"CONFIG SET broker/ {MIN_ISR}=2"]
+    assert not found(cluster, min_isr=1)
+
+
+@pytest.mark.parametrize(
+    ("lines", "facts"),
+    [
+        (["TOPIC CREATE pair assignment=[[11,12]]"], {}),
+        (["TOPIC CREATE t assignment=[[11,12,13]]", "ISR [11]"], {}),
+        ([f"CONFIG SET broker/12 {MIN_ISR}=1"], {}),
+        ([], {"brokers": {14: BrokerFacts(features=(), min_isr=3)}}),
+        ([], {"was_denied": True}),
+    ],
+)
+def test_min_isr_is_not_raised_where_that_could_harm_a_topic_or_do_nothing(lines, facts):
+    cluster = cluster_with("TOPIC CREATE good assignment=[[11,12,13]]", *lines)
+    assert follow(cluster, min_isr=1, **facts) == [f"CONFIG SET topic/good {MIN_ISR}=2"]
+
+
+@pytest.mark.parametrize(("min_isr", "is_limited"), [(1, False), (2, True), (None, True)])
+def test_min_isr_is_limited_before_replicas_are_added(min_isr, is_limited):
+    commands = found(cluster_with("TOPIC CREATE t replication=1"), min_isr=min_isr)["single_replica"]["commands"]
+    assert commands[:-2] == [f"CONFIG SET topic/t {MIN_ISR}=1"] * is_limited
+
+
+def test_no_reassignment_is_advised_without_enough_brokers():
+    finding = found(cluster_with("TOPIC CREATE t", racks="a"))["single_replica"]
+    assert (finding["advice"], finding["commands"]) == ("Add brokers until there are 3, and check again.", [])
+
+
+@pytest.mark.parametrize("source", ["topic/t", "broker/", "broker/93", "the file of one node"])
+def test_unclean_elections_are_turned_off_where_they_come_from(source):
+    cluster, nodes = cluster_with("TOPIC CREATE t replication=3"), dict(NODES)
+    if "/" in source:
+        run(cluster, f"CONFIG SET {source} {UNCLEAN}=true")
+    else:
+        nodes[93] = replace(GOOD_NODE, allows_unclean_elections=True)
+    assert len(follow(cluster, nodes=nodes)) == 1
+    assert not found(cluster, nodes=nodes)
+
+
+@pytest.mark.parametrize("release", ["4.0", "4.1", "4.2", "4.3", "4.4"])
+def test_the_advised_levels_are_the_defaults_of_the_oldest_broker(release):
+    cluster = cluster_of_releases("4.4", release, "4.4")
+    assert list(found(cluster)) == ["transactions_unprotected", *["elr_off"] * (release != "4.0"), "features_off"]
+    follow(cluster)
+    assert {row.name: row.level for row in cluster.image.features.rows()} == parse_release(release).levels
+    assert not found(cluster)
+
+
+def test_no_level_is_advised_that_a_broker_or_a_voter_may_lack():
+    assert not found(cluster_of_releases("4.4", "3.9", "4.4"))
+    assert list(found(Cluster())) == ["brokers_unknown"]
+    cluster = cluster_of_releases("4.4", "4.4")
+    brokers = {11: BrokerFacts(features=cluster.image.brokers.get(11).features), 12: BrokerFacts()}
+    assert list(found(cluster, brokers=brokers)) == ["brokers_unknown"]
+    controller(cluster, 92, {"metadata.version": (19, 21)})
+    assert not found(cluster)
+
+
+@pytest.mark.parametrize(("in_files", "ignore", "after"), [(1, (), "2"), (1, ("min_isr_one",), "1"), (3, (), "3")])
+def test_the_advice_for_elr_never_lowers_min_isr(in_files, ignore, after):
+    cluster = cluster_of_releases("4.4", "4.4", "4.4", "4.4")
+    run(cluster, "TOPIC CREATE t replication=4")
+    assert found(cluster, min_isr=None)["elr_off"]["commands"] == []
+    follow(cluster, min_isr=in_files, ignore=ignore)
+    assert cluster.image.config(BROKER_CONFIG, "", MIN_ISR) == after
+    assert not found(cluster, ignore=ignore)
+
+
+def test_only_brokers_that_may_skip_markers_get_the_note():
+    [note, _] = [row.pairs for row in answer(cluster_of_releases("3.9", "4.2", "4.3", "4.4")).rows]
+    assert (note["code"], note["severity"], note["examples"]) == ("skipped_markers", "note", [13, 14])
+    assert "KAFKA-20734" in note["consequence"]
+
+
+@pytest.mark.parametrize("remedy", ["protocol=SASL_SSL", "host=127.0.0.2"])
+def test_a_brokers_listener_needs_tls_beyond_loopback(remedy):
+    cluster = cluster_with("BROKER CHANGE 12 protocol=SASL_PLAINTEXT")
+    assert found(cluster)["brokers_without_tls"]["examples"] == [12]
+    run(cluster, f"BROKER CHANGE 12 {remedy}")
+    assert not found(cluster)
+
+
+@pytest.mark.parametrize(
+    ("facts", "code"),
+    [
+        ({"nodes": NODES | {93: None}}, "nodes_unknown"),
+        ({"nodes": {91: GOOD_NODE}}, "nodes_unknown"),
+        ({"nodes": NODES | {94: replace(GOOD_NODE, ports_without_tls=("peer",))}}, "ports_without_tls"),
+        ({"voters": (91, 92)}, "few_voters"),
+        ({"doubts": ["records are missing"]}, "state_unknown"),
+    ],
+)
+def test_a_cluster_is_not_safe_until_the_finding_is_ignored(facts, code):
+    cluster = cluster_with()
+    assert list(found(cluster, **facts)) == [code]
+    pairs = answer(cluster, ignore=(code, "elr_off"), **facts).pairs
+    assert (pairs["safe"], pairs["ignored"]) == (True, [code])
+
+
+def test_a_user_sees_more_with_each_permission():
+    topics = (f"TOPIC CREATE {name} assignment=[[11]] config.{UNCLEAN}=true" for name in ("mine", "secret"))
+    cluster = cluster_with(*topics, "BROKER CHANGE 12 protocol=PLAINTEXT")
+    viewer = AccessRules(frozenset()).viewer(lambda: cluster.image, "User:ann", "127.0.0.1:1")
+    options = {"viewer": viewer, "nodes": NODES | {93: replace(GOOD_NODE, has_metrics=False)}}
+    codes = {"not_permitted"}
+    for resource, operation, code in [
+        ("topic/mine", "DESCRIBE", "single_replica"),
+        ("topic/mine", "DESCRIBE_CONFIGS", "unclean_elections"),
+        ("cluster/", "DESCRIBE", "brokers_without_tls"),
+        ("cluster/", "DESCRIBE_CONFIGS", "no_metrics"),
+    ]:
+        run(cluster, f"ACL ADD {resource} principal=User:ann operation={operation}")
+        codes.add(code)
+        findings = found(cluster, **options)
+        assert findings.keys() == codes
+        assert findings["single_replica"]["count"] == 1
+        assert "secret" not in repr(findings)
+    run(cluster, "ACL ADD topic/* principal=User:ann operation=DESCRIBE")
+    assert "not_permitted" in found(cluster, **options)
+    run(cluster, "ACL ADD topic/* principal=User:ann operation=DESCRIBE_CONFIGS")
+    assert "not_permitted" not in found(cluster, **options)
+
+
+def test_one_large_topic_is_checked_in_pieces():
+    cluster = cluster_with(f"TOPIC CREATE t partitions={5 * PIECE}")
+    assert len(list(start_check(cluster).work_out(["t"]))) == 5
+
+
+def test_the_manual_lists_every_code_in_its_order():
+    page = (Path(__file__).parents[2] / "docs" / "check.md").read_text()
+    assert re.findall(r"^\| `(\w+)` \|", page, re.MULTILINE) == list(CODES)

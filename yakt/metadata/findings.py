@@ -1,0 +1,93 @@
+"""What CHECK reports, and what each node tells the others for it. `yakt.queries.check` produces the findings."""
+
+from collections.abc import Sequence
+from enum import StrEnum, auto
+from typing import TypeAlias
+
+import msgspec
+
+# Scripts match these codes and pass them to `ignore=`, so a released code keeps its name and its meaning.
+
+
+class Risk(StrEnum):
+    """What will hurt later, the worst first: lost records, then intruders, then outages."""
+
+    SINGLE_REPLICA = auto()
+    INTERNAL_TOPIC_REPLICAS = auto()
+    UNCLEAN_ELECTIONS = auto()
+    MIN_ISR_ONE = auto()
+    TRANSACTIONS_UNPROTECTED = auto()
+    ELR_OFF = auto()
+    PORTS_WITHOUT_LOGIN = auto()
+    PORTS_WITHOUT_TLS = auto()
+    BROKERS_WITHOUT_TLS = auto()
+    ACLS_NOT_ENFORCED = auto()
+    ALLOWED_WITHOUT_ACL = auto()
+    FEW_VOTERS = auto()
+    SINGLE_RACK = auto()
+    NO_SPARE_REPLICA = auto()
+    DEFAULT_REPLICATION = auto()
+    NO_METRICS = auto()
+    FEATURES_OFF = auto()
+
+
+class Unchecked(StrEnum):
+    """Why a risk may have been missed. Like a risk, each of these prevents `safe=true`."""
+
+    STATE_UNKNOWN = auto()
+    NOT_PERMITTED = auto()
+    NODES_UNKNOWN = auto()
+    BROKERS_UNKNOWN = auto()
+    MIN_ISR_UNKNOWN = auto()
+    RACKS_UNKNOWN = auto()
+
+
+class Note(StrEnum):
+    """Choices and limits, which do not change the verdict."""
+
+    SKIPPED_MARKERS = auto()
+    CRASH_DETECTION_OFF = auto()
+    DEMOTION_OFF = auto()
+    INTERNAL_TOPICS_UNPROTECTED = auto()
+    STATIC_QUORUM = auto()
+    OUT_OF_SCOPE = auto()
+
+
+Code: TypeAlias = Risk | Unchecked | Note
+CODES: tuple[Code, ...] = (*Risk, *Unchecked, *Note)
+"""All codes, in the order of a report."""
+EXAMPLES_MAX = 500
+"""This many of the longest topic names still fit into one argument of a program, which Linux limits to 128 KiB."""
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """One problem, however many topics, nodes or brokers have it. `count` counts those, and `examples` names some.
+
+    `commands` carry out the advice for at least the examples, in this order.
+    """
+
+    code: Code
+    problem: str
+    consequence: str
+    advice: str = ""
+    commands: Sequence[str] = ()
+    count: int | None = None
+    examples: Sequence[str | int] = ()
+
+
+class NodeProfile(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings of one node that CHECK judges. Ports are named by their tables, and are all beyond loopback.
+
+    Nodes exchange this as JSON, so the fields keep their names, and a new one needs a default that means "unknown".
+    """
+
+    ports_without_tls: tuple[str, ...]
+    ports_without_login: tuple[str, ...]
+    requires_login: bool
+    allows_without_acl: bool
+    has_metrics: bool
+    default_replication: int
+    allows_unclean_elections: bool
+    detects_crashes: bool
+    demotes_brokers: bool
+    protects_internal_topics: bool

@@ -1,0 +1,69 @@
+"""`yakt check --bootstrap-server`: turns a description of any Kafka cluster into the inputs of a check. Pure."""
+
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from yakt.image.access import Viewer
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION, ConfigSource
+from yakt.image.min_isr import parse_min_isr
+from yakt.metadata.answers import Answer
+from yakt.metadata.permissions import Need, on_topic
+from yakt.metadata.queries import CheckCluster
+from yakt.metadata.records import BrokerFeature
+from yakt.ops.brokers.description import DEFAULT_REPLICATION, Description, image_of
+from yakt.queries.check import Check
+from yakt.queries.check.facts import BrokerFacts, Facts
+
+_IN_LOG = (ConfigSource.BROKER, ConfigSource.CLUSTER)
+
+
+class _DescribedViewer(Viewer):
+    """The brokers have already left out what the user may not see. But withheld configs must not pass for defaults."""
+
+    def __init__(self, description: Description) -> None:
+        self._denied = {on_topic("DESCRIBE_CONFIGS", topic) for topic in description.withheld_configs}
+
+    def may(self, need: Need) -> bool:
+        return need not in self._denied
+
+
+def check_cluster(
+    description: Description, supported: Mapping[int, Sequence[BrokerFeature]], question: CheckCluster
+) -> Answer:
+    """`supported` has the feature levels of the brokers that have reported them."""
+    # Unlike in WHATIF, the values from files stay out of the image: advice depends on what a new default overrides.
+    in_log = {
+        broker_id: {key: config for key, config in configs.items() if config.source in _IN_LOG}
+        for broker_id, configs in description.broker_configs.items()
+    }
+    image = image_of(replace(description, broker_configs=in_log))
+    was_denied = any(doubt.is_denial for doubt in description.doubts)
+    # Without a denial, a topic has no configs only if it was deleted during the reading.
+    topics = [name for name in image.topics.sorted_keys() if was_denied or name not in description.withheld_configs]
+
+    facts = Facts(
+        offset=description.offset,
+        brokers={broker: _broker_facts(description, broker, supported.get(broker)) for broker in description.brokers},
+        min_isr=question.min_isr,
+        voters=() if description.quorum is None else sorted(description.quorum.reports),
+        doubts=[doubt.text for doubt in description.doubts if not doubt.is_denial],
+        viewer=_DescribedViewer(description),
+        was_denied=was_denied,
+    )
+    check = Check(image, facts, question)
+    for _ in check.work_out(topics):
+        pass
+    return check.answer()
+
+
+def _broker_facts(description: Description, broker_id: int, features: Sequence[BrokerFeature] | None) -> BrokerFacts:
+    configs = description.broker_configs.get(broker_id, {})
+    in_file = {key: config.value for key, config in configs.items() if config.source not in _IN_LOG}
+    factor = description.replication_configs.get(broker_id, {}).get(DEFAULT_REPLICATION, "")
+    return BrokerFacts(
+        features=features,
+        min_isr=parse_min_isr(in_file.get(MIN_INSYNC_REPLICAS, "")),
+        default_replication=int(factor) if factor.isdecimal() and len(factor) < 10 else None,
+        allows_unclean_elections=in_file[UNCLEAN_ELECTION].lower() == "true" if UNCLEAN_ELECTION in in_file else None,
+    )

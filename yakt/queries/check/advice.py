@@ -1,0 +1,39 @@
+"""Writes the commands that findings advise: YAKt's at a node, and those of Kafka's tools for any other source."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+
+from yakt.metadata.entities import Entity
+from yakt.metadata.findings import Risk
+from yakt.metadata.printable import as_word
+from yakt.queries.check.facts import Facts
+
+ALL_BROKERS = Entity("broker", "")
+_SOME_BROKER = "--bootstrap-server BROKER"
+"""At a terminal, the client replaces this with its own options."""
+
+
+def set_config(facts: Facts, entity: Entity, key: str, value: int | str) -> str:
+    """The command that sets a config of a topic, of a broker, or of `ALL_BROKERS`."""
+    if facts.is_at_node:
+        return f"CONFIG SET {as_word(f'{entity.kind}/{entity.name}')} {key}={value}"
+    which = f"--entity-name {shlex.quote(entity.name)}" if entity.name else "--entity-default"
+    return f"kafka-configs.sh {_SOME_BROKER} --alter --entity-type {entity.kind}s {which} --add-config {key}={value}"
+
+
+def set_features(facts: Facts, levels: Mapping[str, int]) -> str:
+    """The command that raises these features together."""
+    pairs = [f"{name}={level}" for name, level in levels.items()]
+    if facts.is_at_node:
+        return f"FEATURE SET {' '.join(pairs)}"
+    return f"kafka-features.sh {_SOME_BROKER} upgrade --feature {' --feature '.join(pairs)}"
+
+
+def reassign(facts: Facts, risk: Risk, goal: str, topics: Sequence[str]) -> list[str]:
+    """The commands that plan and apply a goal. The offset keeps the plan's name apart from that of an earlier check."""
+    plan = f"{risk}-{facts.offset}.json"
+    cluster = "" if facts.is_at_node else f" {_SOME_BROKER}"
+    return [
+        f"yakt reassign plan {plan} {goal} --topics={shlex.quote(','.join(topics))}{cluster}",
+        f"yakt reassign apply {plan} --throttle RATE{cluster}",
+    ]

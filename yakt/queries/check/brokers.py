@@ -1,0 +1,70 @@
+"""The findings about brokers: their listeners, their default replication factor, and their releases."""
+
+from collections.abc import Iterator
+
+from yakt.image.state import State
+from yakt.metadata.features import METADATA_VERSION, kafka_release, supported_levels
+from yakt.metadata.findings import Code, Finding, Note, Risk, Unchecked
+from yakt.metadata.recommended import skipped_markers_warning
+from yakt.metadata.rows import PROTOCOLS, BrokerRow
+from yakt.net.listening import is_loopback
+from yakt.queries.check.facts import Facts, wanted_replicas
+
+_WITH_TLS = (PROTOCOLS.index("SSL"), PROTOCOLS.index("SASL_SSL"))
+
+
+def findings(state: State, facts: Facts) -> Iterator[Finding]:
+    """Fenced brokers count too, because they return with the same settings."""
+    if not state.broker_ids():
+        consequence = "The features were not checked."
+        yield Finding(Unchecked.BROKERS_UNKNOWN, "No broker is registered.", consequence, "Start the brokers.")
+    yield from _about(
+        [broker_id for broker_id, broker in facts.brokers.items() if broker.features is None],
+        Unchecked.BROKERS_UNKNOWN,
+        "not reported any feature levels",
+        "The features and those brokers' settings were not checked.",
+        "Start the brokers that are down, and unregister those that are gone for good.",
+    )
+
+    if facts.is_at_node:
+        yield from _about(
+            [row.id for row in state.brokers.rows() if _has_open_listener(row)],
+            Risk.BROKERS_WITHOUT_TLS,
+            "a listener without TLS beyond loopback",
+            "Others can read the traffic, and PLAINTEXT has no logins.",
+            "Add a listener with SSL or SASL_SSL, move clients and replication to it, and remove the old one.",
+        )
+
+    wanted = wanted_replicas(state)
+    factors = {broker_id: broker.default_replication for broker_id, broker in facts.brokers.items()}
+    yield from _about(
+        [broker_id for broker_id, factor in factors.items() if factor is not None and factor < wanted],
+        Risk.DEFAULT_REPLICATION,
+        f"a default replication factor below {wanted}",
+        "New topics can get too few replicas.",
+        f"With {wanted} or more brokers, set default.replication.factor={wanted} in the files of brokers and "
+        "controllers, and restart them one at a time.",
+    )
+    yield from _skipped_markers(facts)
+
+
+def _has_open_listener(broker: BrokerRow) -> bool:
+    return any(point.security_protocol not in _WITH_TLS and not is_loopback(point.host) for point in broker.end_points)
+
+
+def _skipped_markers(facts: Facts) -> Iterator[Finding]:
+    """The highest supported metadata.version tells a broker's release, but not which bug fixes it has."""
+    warnings = {}
+    for broker_id, broker in facts.brokers.items():
+        release = kafka_release(supported_levels(broker.features or (), METADATA_VERSION).most)
+        if warning := skipped_markers_warning(release):
+            warnings[broker_id] = warning
+    consequence = " ".join(sorted(set(warnings.values())))
+    yield from _about(list(warnings), Note.SKIPPED_MARKERS, "a release that may skip transaction markers", consequence)
+
+
+def _about(brokers: list[int], code: Code, what: str, consequence: str, advice: str = "") -> Iterator[Finding]:
+    """A finding, unless there are no such brokers."""
+    if brokers:
+        subject = "1 broker has" if len(brokers) == 1 else f"{len(brokers):,} brokers have"
+        yield Finding(code, f"{subject} {what}.", consequence, advice, (), len(brokers), sorted(brokers))

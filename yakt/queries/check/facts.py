@@ -1,0 +1,70 @@
+"""What a check knows besides the metadata."""
+
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from yakt.image.access import UNRESTRICTED, Viewer
+from yakt.image.state import State
+from yakt.metadata import recommended
+from yakt.metadata.findings import NodeProfile
+from yakt.metadata.permissions import DESCRIBE_CLUSTER, on_cluster
+from yakt.metadata.records import BrokerFeature
+
+
+class BrokerFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """What a broker supports, and what its properties file sets. None stands for unknown."""
+
+    features: Sequence[BrokerFeature] | None = None
+    min_isr: int | None = None
+    default_replication: int | None = None
+    allows_unclean_elections: bool | None = None
+
+
+class Facts(msgspec.Struct, frozen=True, kw_only=True):
+    """A node knows the settings of its quorum, and the admin API tells those of the brokers. A log has neither."""
+
+    offset: int
+    brokers: Mapping[int, BrokerFacts]
+    """The Kafka brokers. One that was added with BROKER REGISTER has no release and no file, and is left out."""
+    min_isr: int | None = None
+    """The min.insync.replicas in the file of any broker that has not reported its own."""
+    voters: Sequence[int] = ()
+    nodes: Mapping[int, NodeProfile | None] | None = None
+    """The voters and observers, with None for unknown settings. None altogether unless a node of the quorum checks."""
+    kraft_version: int = 0
+    doubts: Sequence[str] = ()
+    """Why the metadata may be incomplete or out of date."""
+    viewer: Viewer = UNRESTRICTED
+    was_denied: bool = False
+    """Whether brokers have withheld something for lack of a permission."""
+
+    @property
+    def is_at_node(self) -> bool:
+        """Whether the user has asked a node of the quorum, which also accepts the advised commands."""
+        return self.nodes is not None
+
+    @property
+    def profiles(self) -> dict[int, NodeProfile]:
+        """The nodes whose settings are known, in the order of their ids."""
+        return {node: profile for node, profile in sorted((self.nodes or {}).items()) if profile is not None}
+
+    @property
+    def sees_cluster(self) -> bool:
+        """Whether the user may know the brokers and the voters."""
+        return self.viewer.may(DESCRIBE_CLUSTER)
+
+    @property
+    def sees_settings(self) -> bool:
+        """Whether the user may also know their settings."""
+        return self.sees_cluster and self.viewer.may(on_cluster("DESCRIBE_CONFIGS"))
+
+    def min_isr_in_file(self, broker_id: int) -> int | None:
+        """The min.insync.replicas that a broker uses where the log has none."""
+        return self.brokers.get(broker_id, BrokerFacts()).min_isr or self.min_isr
+
+
+def wanted_replicas(state: State) -> int:
+    """The replication factor to advise. Two brokers cannot have more than two replicas, but one is never enough."""
+    count = len(state.broker_ids())
+    return recommended.replicas_for(count) if count > 1 else recommended.REPLICAS

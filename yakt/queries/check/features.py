@@ -1,0 +1,80 @@
+"""The findings about feature levels that all servers support, but that are off."""
+
+from collections.abc import Iterator, Mapping
+
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.state import State
+from yakt.metadata.features import ELR_VERSION, METADATA_VERSION
+from yakt.metadata.findings import Finding, Risk
+from yakt.metadata.kafka_releases import KafkaRelease
+from yakt.metadata.recommended import MIN_ISR
+from yakt.metadata.rows import BROKER_CONFIG
+from yakt.queries.check.advice import ALL_BROKERS, set_config, set_features
+from yakt.queries.check.facts import Facts
+from yakt.queries.check.topics import min_isr_in_log
+from yakt.queries.newer_features import newer_levels
+
+_TRANSACTION_VERSION = "transaction.version"
+
+
+def findings(state: State, facts: Facts, *, is_min_isr_raised: bool) -> Iterator[Finding]:
+    """`is_min_isr_raised` says that another finding advises the recommended min ISR for the whole cluster."""
+    supported = [broker.features for broker in facts.brokers.values() if broker.features is not None]
+    if len(supported) < len(facts.brokers):
+        return  # The unknown broker may be the oldest one. `brokers.findings` reports it.
+    possible = newer_levels(state, supported, facts.voters or state.controllers.sorted_keys())
+
+    # A release can support a level as a preview, such as share groups in 4.1. Only its defaults are advised.
+    release = KafkaRelease(possible.get(METADATA_VERSION, state.metadata_version))
+    advised = {name: min(level, possible.get(name, 0)) for name, level in release.levels.items()}
+    levels = {name: level for name, level in advised.items() if level > _level_of(state, name)}
+
+    if _TRANSACTION_VERSION in levels:
+        yield Finding(
+            Risk.TRANSACTIONS_UNPROTECTED,
+            "Transactions lack the protection of KIP-890.",
+            "A delayed commit can end the next transaction, and expose aborted records.",
+            "Raise the level, which needs brokers and producers of Kafka 4.0 or later to take effect.",
+            [set_features(facts, {_TRANSACTION_VERSION: levels[_TRANSACTION_VERSION]})],
+        )
+    if ELR_VERSION in levels:
+        yield _elr_off(state, facts, levels, MIN_ISR if is_min_isr_raised else 1)
+    if others := {name: level for name, level in levels.items() if name not in (_TRANSACTION_VERSION, ELR_VERSION)}:
+        yield Finding(
+            Risk.FEATURES_OFF,
+            "Features are below the levels of the brokers' release.",
+            "Clients that need them fail.",
+            "Raise the levels once you will not go back to older brokers.",
+            [set_features(facts, others)],
+            len(others),
+            list(others),
+        )
+
+
+def _level_of(state: State, name: str) -> int:
+    row = state.features.get(name)
+    return 0 if row is None else row.level
+
+
+def _elr_off(state: State, facts: Facts, levels: Mapping[str, int], least_min_isr: int) -> Finding:
+    problem = "Eligible leader replicas are off."
+    consequence = "If the last in-sync replica loses power, the others discard the records that it has lost."
+
+    # ELR replaces each broker's own min ISR with the cluster's, which must therefore be the highest of them.
+    default = min_isr_in_log(state, BROKER_CONFIG, "")
+    in_use = [
+        min_isr_in_log(state, BROKER_CONFIG, str(broker)) or default or facts.min_isr_in_file(broker)
+        for broker in facts.brokers
+    ]
+    if not facts.sees_settings:
+        return Finding(Risk.ELR_OFF, problem, consequence, "A user who may describe the configs gets the commands.")
+    if None in in_use:
+        advice = f"For the commands, check again with --min-isr N, the highest {MIN_INSYNC_REPLICAS} of any broker."
+        return Finding(Risk.ELR_OFF, problem, consequence, advice)
+
+    min_isr = max(least_min_isr, default or 1, *filter(None, in_use))
+    commands = [] if min_isr == default else [set_config(facts, ALL_BROKERS, MIN_INSYNC_REPLICAS, min_isr)]
+    needed = {name: levels[name] for name in (METADATA_VERSION, ELR_VERSION) if name in levels}
+    commands.append(set_features(facts, needed))
+    advice = "Turn them on once you will not go back to older brokers."
+    return Finding(Risk.ELR_OFF, problem, consequence, advice, commands)

@@ -1,0 +1,144 @@
+"""The findings about the quorum and access. Each node is judged by its own settings, because any of them can lead."""
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+
+from yakt.image.state import State
+from yakt.metadata import recommended
+from yakt.metadata.findings import Code, Finding, NodeProfile, Note, Risk, Unchecked
+from yakt.metadata.recommended import Setting
+from yakt.queries.check.facts import Facts, wanted_replicas
+
+_RESTART = "and restart the nodes one at a time"
+
+
+def findings(state: State, facts: Facts) -> Iterator[Finding]:
+    """The caller has made sure that the user may describe the cluster."""
+    yield from _quorum(facts)
+    if not facts.sees_settings:
+        return
+
+    nodes = facts.profiles
+    yield from _about(
+        sorted({*facts.voters, *(facts.nodes or ())} - nodes.keys()),
+        Unchecked.NODES_UNKNOWN,
+        "not reported any settings",
+        "Ports, logins and defaults were not checked there.",
+        "Start the nodes that are down, and upgrade those of YAKt 0.7.0 or earlier.",
+    )
+    yield from _access(nodes)
+    yield from _operation(nodes, wanted_replicas(state))
+    yield from _choices(nodes)
+
+
+def _quorum(facts: Facts) -> Iterator[Finding]:
+    count = len(facts.voters)
+    if count < recommended.VOTERS:
+        yield Finding(
+            Risk.FEW_VOTERS,
+            "The quorum has only one voter." if count == 1 else f"The quorum has only {count} voters.",
+            "While one is down, no partition gets a new leader.",
+            f"Until there are {recommended.VOTERS}, start another node from yakt example-config --join, and add it.",
+            ["QUORUM ADD id=ID"],
+            count,
+            facts.voters,
+        )
+    if not facts.kraft_version:
+        yield Finding(
+            Note.STATIC_QUORUM,
+            "The quorum is static.",
+            "Brokers know only the nodes in their own files.",
+            f"Consider {_toml(recommended.DYNAMIC_QUORUM)} in [quorum].",
+        )
+
+
+def _access(nodes: Mapping[int, NodeProfile]) -> Iterator[Finding]:
+    # The order matters: brokers without a login or a permission would be locked out of their controllers.
+    require_logins = (
+        "First give the brokers and yourself logins, and list them in super_users (docs/security.md). "
+        f"Then set {_toml(recommended.ENFORCED_ACLS)} in [access], {_RESTART}."
+    )
+    yield from _about(
+        [node for node, profile in nodes.items() if profile.ports_without_login],
+        Risk.PORTS_WITHOUT_LOGIN,
+        f"no logins beyond loopback at {_ports(profile.ports_without_login for profile in nodes.values())}",
+        "Anyone who can connect can change the cluster.",
+        require_logins,
+    )
+    yield from _about(
+        [node for node, profile in nodes.items() if profile.ports_without_tls],
+        Risk.PORTS_WITHOUT_TLS,
+        f"no enforced TLS beyond loopback at {_ports(profile.ports_without_tls for profile in nodes.values())}",
+        "Others can read the traffic, and at [peer] act as a node.",
+        'Follow "Enable TLS on a running cluster" in docs/security.md, or let unused ports listen on 127.0.0.1.',
+    )
+    yield from _about(
+        [node for node, profile in nodes.items() if not profile.requires_login],
+        Risk.ACLS_NOT_ENFORCED,
+        "ports that ignore ACLs",
+        "Any client there can delete topics, and without super_users so can any client of a broker.",
+        require_logins,
+    )
+    yield from _about(
+        [node for node, profile in nodes.items() if profile.allows_without_acl],
+        Risk.ALLOWED_WITHOUT_ACL,
+        "allow_without_acl",
+        "Every user may do everything with a resource that has no ACL.",
+        f"First add the ACLs that brokers and users need. Then set allow_without_acl = false in [access], {_RESTART}.",
+    )
+
+
+def _operation(nodes: Mapping[int, NodeProfile], replicas: int) -> Iterator[Finding]:
+    yield from _about(
+        [node for node, profile in nodes.items() if profile.default_replication < replicas],
+        Risk.DEFAULT_REPLICATION,
+        f"a default replication factor below {replicas}",
+        "New topics get too few replicas.",
+        f"With {replicas} or more brokers, set default_replication = {replicas} in [controller], {_RESTART}.",
+    )
+    yield from _about(
+        [node for node, profile in nodes.items() if not profile.has_metrics],
+        Risk.NO_METRICS,
+        "no metrics",
+        "No alert reports a lost voter or a full disk.",
+        f"Add a table [http] for Prometheus to read /metrics, {_RESTART}.",
+    )
+
+
+def _choices(nodes: Mapping[int, NodeProfile]) -> Iterator[Finding]:
+    yield from _about(
+        [node for node, profile in nodes.items() if not profile.detects_crashes],
+        Note.CRASH_DETECTION_OFF,
+        "no crash detection",
+        "A dead broker leads until its session ends.",
+        f"Consider {_toml(recommended.CRASH_DETECTION)} in [controller].",
+    )
+    yield from _about(
+        [node for node, profile in nodes.items() if not profile.demotes_brokers],
+        Note.DEMOTION_OFF,
+        "no automatic demotion",
+        "A hung broker keeps its leaderships.",
+        f"Consider {_toml(recommended.DEMOTION)} in [controller], which can lose records with acks=1.",
+    )
+    yield from _about(
+        [node for node, profile in nodes.items() if not profile.protects_internal_topics],
+        Note.INTERNAL_TOPICS_UNPROTECTED,
+        "no protection for Kafka's internal topics",
+        "One command can delete all committed offsets.",
+        'Consider topic_policies = [{ topics = ["__*"], protected = true }] in [controller].',
+    )
+
+
+def _toml(setting: Setting) -> str:
+    return f"{setting.key} = {json.dumps(setting.value)}"
+
+
+def _ports(of_each_node: Iterable[Iterable[str]]) -> str:
+    return ", ".join(sorted({f"[{port}]" for ports in of_each_node for port in ports}))
+
+
+def _about(nodes: list[int], code: Code, what: str, consequence: str, advice: str) -> Iterator[Finding]:
+    """A finding, unless there are no such nodes."""
+    if nodes:
+        subject = "1 node has" if len(nodes) == 1 else f"{len(nodes)} nodes have"
+        yield Finding(code, f"{subject} {what}.", consequence, advice, (), len(nodes), nodes)

@@ -1,0 +1,134 @@
+"""The findings about topics, with commands that end them while writes go on."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION
+from yakt.metadata.entities import Entity
+from yakt.metadata.findings import Code, Finding, Risk, Unchecked
+from yakt.metadata.recommended import MIN_ISR, REPLICAS
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
+from yakt.queries.check.advice import ALL_BROKERS, reassign, set_config
+from yakt.queries.check.facts import Facts, wanted_replicas
+from yakt.queries.check.topics import Example, TopicSurvey, min_isr_in_log
+
+_Remedy = tuple[str, list[str]]
+"""The advice and its commands."""
+_RATE = "at a RATE such as 50MiB"
+_TEXTS: Mapping[Code, tuple[str, str]] = {
+    Risk.SINGLE_REPLICA: ("only one replica", "One failed disk loses records, and each restart is an outage."),
+    Risk.INTERNAL_TOPIC_REPLICAS: (
+        "too few replicas for Kafka's own state",
+        "A failed broker can stop groups and transactions, or lose their state.",
+    ),
+    Risk.UNCLEAN_ELECTIONS: ("unclean elections", "A lagging replica can become the leader, which loses records."),
+    Risk.MIN_ISR_ONE: ("min ISR 1", "One disk may hold the only copy of a record with acks=all."),
+    Risk.SINGLE_RACK: ("all replicas of a partition in one rack", "That partition fails with its rack."),
+    Risk.NO_SPARE_REPLICA: ("no replica beyond min ISR", "Writes with acks=all stop whenever one replica is down."),
+    Unchecked.MIN_ISR_UNKNOWN: ("a min ISR that only the brokers' files tell", "Kafka's default of 1 is a risk."),
+    Unchecked.RACKS_UNKNOWN: ("replicas on brokers without a known rack", "All replicas may be in one rack."),
+}
+"""What the topics have, and the consequence."""
+
+
+class TopicFindings:
+    """Words a complete survey."""
+
+    def __init__(self, survey: TopicSurvey, facts: Facts) -> None:
+        self._survey = survey
+        self._state = survey.state
+        self._facts = facts
+
+    def findings(self) -> Iterator[Finding]:
+        """One finding for each risk that any topic has."""
+        wanted = wanted_replicas(self._state)
+        remedies: Mapping[Code, Callable[[Sequence[Example]], _Remedy]] = {
+            Risk.SINGLE_REPLICA: lambda topics: self._add_replicas(Risk.SINGLE_REPLICA, topics, wanted),
+            Risk.INTERNAL_TOPIC_REPLICAS: lambda topics: self._add_replicas(
+                Risk.INTERNAL_TOPIC_REPLICAS, topics, wanted
+            ),
+            Risk.UNCLEAN_ELECTIONS: self._forbid_unclean_elections,
+            Risk.MIN_ISR_ONE: self._raise_min_isr,
+            Risk.SINGLE_RACK: self._spread_over_racks,
+            Risk.NO_SPARE_REPLICA: self._get_spare_replica,
+            Unchecked.MIN_ISR_UNKNOWN: lambda _: ("Check again with --min-isr N, the value in those files.", []),
+            Unchecked.RACKS_UNKNOWN: lambda _: ("Set broker.rack on every broker, and start those that are down.", []),
+        }
+        for code, tally in self._survey.tallies.items():
+            what, consequence = _TEXTS[code]
+            subject = "1 topic has" if tally.count == 1 else f"{tally.count:,} topics have"
+            advice, commands = remedies[code](tally.examples)
+            if commands and tally.count > len(tally.examples):
+                advice += " Repeat for any topics that remain; --examples N covers more at once."
+            names = [example.topic for example in tally.examples]
+            yield Finding(code, f"{subject} {what}.", consequence, advice, commands, tally.count, names)
+
+    @property
+    def raises_default_min_isr(self) -> bool:
+        """Whether the advice raises min ISR for the whole cluster. That must be known to harm no topic."""
+        survey, state, facts = self._survey, self._state, self._facts
+        knows_all = facts.sees_settings and not (survey.has_hidden_topics or facts.was_denied or facts.doubts)
+        if Risk.MIN_ISR_ONE not in survey.tallies or survey.needs_default_min_isr_one or not knows_all:
+            return False
+
+        # A broker's dynamic value would override the new default, and a higher value in a file would be lowered.
+        brokers = state.broker_ids()
+        if any(min_isr_in_log(state, BROKER_CONFIG, str(broker)) for broker in brokers):
+            return False
+        default = min_isr_in_log(state, BROKER_CONFIG, "")
+        return {default or facts.min_isr_in_file(broker) for broker in brokers} == {1}
+
+    def _raise_min_isr(self, examples: Sequence[Example]) -> _Remedy:
+        commands = []
+        if self.raises_default_min_isr:
+            commands.append(set_config(self._facts, ALL_BROKERS, MIN_INSYNC_REPLICAS, MIN_ISR))
+            examples = [example for example in examples if self._has_own(example, MIN_INSYNC_REPLICAS)]
+
+        in_sync = [example for example in examples if example.smallest_isr >= MIN_ISR]
+        commands += [self._set(example, MIN_INSYNC_REPLICAS, MIN_ISR) for example in in_sync]
+        advice = f"Raise min ISR to {MIN_ISR}."
+        if len(in_sync) < len(examples):
+            advice += f" A topic gets its command once {MIN_ISR} replicas are in sync, or its writes would stop."
+        return advice, commands
+
+    def _add_replicas(self, risk: Risk, examples: Sequence[Example], wanted: int) -> _Remedy:
+        if len(self._state.broker_ids()) < wanted:
+            return f"Add brokers until there are {wanted}, and check again.", []
+
+        # A leader limits min ISR to the number of replicas, including those that are being added. So a higher min ISR
+        # would take effect when the copying starts, and stop writes until it ends.
+        limited = [example for example in examples if example.min_isr is None or example.min_isr > example.factor]
+        commands = [self._set(example, MIN_INSYNC_REPLICAS, example.factor) for example in limited]
+        commands += reassign(self._facts, risk, f"--replication {wanted}", [example.topic for example in examples])
+        advice = f"Add replicas, {_RATE}."
+        if limited:
+            advice += " A low min ISR lets writes go on meanwhile, so check again afterwards."
+        return advice, commands
+
+    def _get_spare_replica(self, examples: Sequence[Example]) -> _Remedy:
+        # With two replicas, a lower min ISR would trade this risk for lost records.
+        small = [example for example in examples if example.factor < REPLICAS]
+        large = [example for example in examples if example.factor >= REPLICAS]
+        advice, commands = self._add_replicas(Risk.NO_SPARE_REPLICA, small, REPLICAS) if small else ("", [])
+        if large:
+            advice += f" With {REPLICAS} or more replicas, lower min ISR."
+            commands += [self._set(example, MIN_INSYNC_REPLICAS, example.factor - 1) for example in large]
+        return advice.strip(), commands
+
+    def _forbid_unclean_elections(self, examples: Sequence[Example]) -> _Remedy:
+        commands = []
+        if self._facts.sees_settings:
+            defaults = self._survey.unclean_defaults
+            commands += [set_config(self._facts, entity, UNCLEAN_ELECTION, "false") for entity in defaults]
+            examples = [example for example in examples if self._has_own(example, UNCLEAN_ELECTION)]
+        commands += [self._set(example, UNCLEAN_ELECTION, "false") for example in examples]
+        return "Turn them off.", commands
+
+    def _spread_over_racks(self, examples: Sequence[Example]) -> _Remedy:
+        topics = [example.topic for example in examples]
+        return f"Spread the replicas, {_RATE}.", reassign(self._facts, Risk.SINGLE_RACK, "--racks", topics)
+
+    def _has_own(self, example: Example, key: str) -> bool:
+        return self._state.config(TOPIC_CONFIG, example.topic, key) is not None
+
+    def _set(self, example: Example, key: str, value: int | str) -> str:
+        return set_config(self._facts, Entity("topic", example.topic), key, value)
