@@ -3,11 +3,13 @@
 The next start must always succeed, find everything that was durable, and nothing that was not written.
 """
 
+import contextlib
 import functools
 import itertools
 import random
 from collections.abc import Callable, Iterator
 
+import attrs
 import pytest
 
 from tests.storage.directories import SimulatedDirectory, epoch_of, fill, replica
@@ -15,6 +17,7 @@ from tests.storage.fake_files import FakeFiles, PowerCut
 from tests.storage.workload import LIMITS, State, Workload, check_start
 from yakt.errors import StorageError
 from yakt.storage import format as fmt
+from yakt.storage.store import LogLimits
 
 
 def total_operations() -> int:
@@ -165,3 +168,26 @@ def test_the_first_start_makes_all_segments_of_kafka_durable_even_if_it_is_kille
             files.crash(lambda n: 0)
             check(files, [state], "after the first start")
             break
+
+
+@pytest.mark.parametrize("start", [3, 5], ids=["within an epoch", "between two epochs"])
+def test_at_every_operation_while_a_trimmed_log_is_truncated_to_its_start(start: int) -> None:
+    for operations in itertools.count():
+        directory = SimulatedDirectory()
+        work = Workload(directory)
+        store = directory.open(limits=LogLimits(retention_bytes=1))
+        work.elect(store, 2, 2)
+        work.append(store, [*epoch_of(0, 1, 2), *epoch_of(5, 2, 1)])
+        work.flush(store)
+        work.snapshot(store, start, 1)
+        work.clean(store)
+        assert store.start_offset == start
+
+        directory.files.cut_after = directory.files.operations + operations
+        with contextlib.suppress(PowerCut):
+            work.truncate(store, start)
+        directory.files.crash(lambda n: 0)
+        allowed = [attrs.evolve(state, starts=frozenset({start})) for state in work.allowed]
+        check(directory.files, allowed, f"cut after {operations}")
+        if len(allowed) == 1:  # The truncation was completed.
+            return

@@ -424,3 +424,20 @@ def test_the_advice_for_a_damaged_first_node_allows_for_voters_added_later(direc
     directory.remove(fmt.QUORUM_STATE)
     with pytest.raises(StorageError, match=r"If this is still the only voter.* --one-node\. If others were added"):
         open_store(directory.files, CLUSTER, NODE, lambda: DIRECTORY_ID, voters=(NODE,))
+
+
+@pytest.mark.parametrize("snapshot_end", [5, 7])
+def test_a_checkpoint_without_epochs_is_valid_only_if_a_snapshot_covers_the_log(snapshot_end: int) -> None:
+    directory = SimulatedDirectory()
+    store = directory.open()
+    fill(store, FLUSHED)
+    take_snapshot(store, snapshot_end, 1)
+    store.close()
+    directory.put(fmt.EPOCH_CHECKPOINT, fmt.format_epoch_checkpoint([]))
+
+    if snapshot_end == FLUSHED[-1].end_offset:
+        assert read_all(directory.open()) == FLUSHED
+        assert fmt.parse_epoch_checkpoint(directory.content(fmt.EPOCH_CHECKPOINT)) == (replica(1, 0),)
+    else:
+        with pytest.raises(StorageError, match="there is no later epoch"):
+            directory.open()

@@ -263,6 +263,9 @@ class SegmentedLog:
         self.cut_files(end_offset, position)
         self.end_offset = end_offset
         self.epochs = [entry for entry in self.epochs if entry.offset < end_offset]
+        if not self.epochs and self._trimmed_epochs:
+            # The log is empty, but its segment may have earlier batches. Only an entry can say where the log starts.
+            self.epochs = [OffsetAndEpoch(self._trimmed_epochs[-1].epoch, self.start_offset)]
         self.save_epochs()
         self.point.save(self.flushed_offset, durable=True)
 
