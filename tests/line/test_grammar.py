@@ -8,7 +8,7 @@ from yakt.errors import RefusedError
 from yakt.line import connection_commands
 from yakt.line.declarations import COMMANDS
 from yakt.line.formatting import format_request
-from yakt.line.grammar import is_safe_to_repeat, parse, parse_forwarded, usage_fault
+from yakt.line.grammar import are_plain, is_safe_to_repeat, parse, parse_forwarded, usage_fault
 from yakt.line.registry import CommandSpec
 from yakt.line.replies import format_reply
 from yakt.line.requests import line_of_arguments
@@ -341,3 +341,19 @@ def test_the_ipv6_host_of_an_acl_is_written_as_java_writes_it() -> None:
         command = asked(f"ACL ADD topic/t principal=User:a operation=READ permission=DENY host={host}").command
         assert isinstance(command, c.AddAcls)
         assert command.acls[0].host == "2001:db8:0:0:0:0:0:7"
+
+
+@pytest.mark.parametrize("rest", [b"", b" assignment=[[1]]"])
+def test_a_control_character_is_refused_also_after_the_first_line_of_a_command(rest: bytes) -> None:
+    asked(f"TOPIC CREATE a config.retention.ms=1{rest.decode()}")
+    for byte in sorted({*range(0x20)} - {*b"\t\n"}):
+        line = b"TOPIC CREATE a config.retention.ms=1%c2%s" % (byte, rest)
+        refusal = parse(line).request
+        assert isinstance(refusal, RefusedError), line
+        assert refusal.code == "BAD_SYNTAX"
+        assert not are_plain(line)
+
+
+def test_an_escaped_nul_is_accepted_and_forwarded() -> None:
+    request = asked(r'CONFIG SET topic/a x="a\u0000b"')
+    assert parse_forwarded(format_request(request), client="", address="").command == request.command

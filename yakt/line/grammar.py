@@ -140,7 +140,7 @@ def line_too_long() -> RefusedError:
 
 # --- lines that can be split at their blanks --------------------------------------------------------------------------
 
-_PLAIN = bytes(0 if byte < 0x20 or byte >= 0x7F or byte in b'"{}[]' else byte for byte in range(256))
+_PLAIN = bytes(ord("x") if byte < 0x20 or byte >= 0x7F or byte in b'"{}[]' else byte for byte in range(256))
 """Translates a line to itself if it is ASCII and has no control character, quote or bracket."""
 _PLAIN_LINES = bytes(byte if byte in b"\n" else plain for byte, plain in enumerate(_PLAIN))
 _PLAIN_OR_LIST = bytes(byte if byte in b"[]" else plain for byte, plain in enumerate(_PLAIN))
