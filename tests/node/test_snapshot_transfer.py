@@ -15,7 +15,7 @@ from yakt.image import snapshot
 from yakt.image.from_log import load_image
 from yakt.node.snapshots import Snapshots
 from yakt.raft import events
-from yakt.storage.store import LogLimits
+from yakt.storage.store import LogLimits, Store
 from yakt.wire.snapshot import SnapshotEncoder
 
 SMALL_LOG = LogLimits(segment_bytes=4096, retention_bytes=4096)
@@ -221,3 +221,25 @@ def test_a_restart_begins_with_the_newest_snapshot() -> None:
     again = follower.write("CONFIG SET client-metrics/a metrics=1 request=r1")
     cluster.run(0.2)
     assert again.text.startswith("OK offset="), "requests are remembered across snapshots"
+
+
+@pytest.mark.parametrize("fetch_timeouts", [1.1, 5])
+def test_a_slow_check_of_a_download_is_not_taken_for_the_leaders_silence(monkeypatch, fetch_timeouts) -> None:
+    cluster = Cluster(limits=SMALL_LOG)
+    leader = cluster.elect()
+    away = cluster.others(leader)[0]
+    cluster.kill(away)
+    newest = fill_and_trim(cluster, leader)
+    check_download = Store.check_download
+
+    def check_slowly(store, snapshot_id):
+        cluster.time += fetch_timeouts * away.driver.core.quorum.config.fetch_timeout
+        return check_download(store, snapshot_id)
+
+    monkeypatch.setattr(Store, "check_download", check_slowly)
+    away.boot()
+    while away.store.start_offset < newest.offset:
+        cluster.deliver_next()
+
+    away.driver.on_time()  # The timer fires before the leader's next response arrives.
+    assert away.driver.core.role_name == "follower"

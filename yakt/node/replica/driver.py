@@ -370,12 +370,22 @@ class Driver:
 
         # The core takes its next step only now, when all effects of this one are done.
         if downloaded is not None:
-            self.take(events.SnapshotChecked(self.disk.check_download(downloaded)))
+            self._check_download(downloaded, blocking_since)
             return
         if installed is not None and (control := self.disk.snapshot_control(installed)):
             self.take(events.SnapshotLoaded(installed, control))  # The snapshot names the voters.
         if blocking_since is not None and (seconds := self.environment.now() - blocking_since) >= SLOW_S:
             self.take(events.Blocked(seconds))  # The core must not take this time for the silence of other nodes.
+
+    def _check_download(self, snapshot_id: OffsetAndEpoch, blocking_since: float | None) -> None:
+        """Read a whole download, and tell the core whether it is intact, and how long this node was blocked."""
+        started_at = self.environment.now() if blocking_since is None else blocking_since
+        is_intact = self.disk.check_download(snapshot_id)
+        seconds = self.environment.now() - started_at
+
+        self.take(events.SnapshotChecked(is_intact))  # The installation reports its own time.
+        if seconds >= SLOW_S:
+            self.take(events.Blocked(seconds))
 
     def _carry_out_rare(self, effect: do.RareEffect) -> None:
         """Carry out an effect that does not come with every commit."""
