@@ -202,7 +202,8 @@ def _change(
         warnings += elr_warnings
         _note_min_isr_change(decision, resource, context)
 
-    # Only the first few warnings are shown, so the risks for records and clients come first.
+    # Only the first few warnings are shown, so the risks for records and clients come first. What `replace`
+    # deletes is not judged: only Kafka's AlterConfigs replaces, and its response has no field for a warning.
     if not config_warnings.RISKY_KEYS.isdisjoint(given):
         warnings = config_warnings.risks(state, resource, given, before) + warnings
     if resource_type == TOPIC_CONFIG:

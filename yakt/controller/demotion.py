@@ -144,6 +144,7 @@ def job_changes(
         if leaves_isrs and _can_spare_member(row, minimums):
             change = _remove_from_isr(builder, row, broker_id)
         elif may_move_leader:
+            # This elects from the ELR only if the leader is alone in the ISR. `has_successor` then needs `may_use_elr`.
             change = builder.depose(row)
         else:
             continue

@@ -194,7 +194,8 @@ class LeaderElection:
             if election is ElectionType.UNCLEAN:
                 return named, True
 
-        # Ranks count only beside a demoted broker. So without demotions, a sign changes none of Kafka's choices.
+        # Ranks count only if one of the available replicas is on a demoted broker. So without demotions, a sign changes
+        # none of Kafka's choices.
         clean_choices = [replica for replica in available if replica in candidates]
         may_leader_stay = row.leader in clean_choices
         if not _DEMOTED_RANKS.isdisjoint(map(self.rank, available)):

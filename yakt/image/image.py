@@ -246,6 +246,7 @@ class MetadataImage(State):
         """Apply committed records to `state`: this image, or a delta over it, which keeps a large batch from readers
         until it is whole. The first record is at `base_offset`. Raises ReplayError, which names the offset."""
         # A snapshot of Kafka's may lack optional configs, which later comparisons of hashes must allow for.
+        # That ends when a hash has shown that nothing is missing (0). Before the first hash, `missing` is None.
         if self.hash_check.is_from_kafka and self.hash_check.missing != 0:
             self.hash_check.note_records(base_offset, records)
 

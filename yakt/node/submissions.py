@@ -297,7 +297,7 @@ class _Progress:
             if not requests:
                 self._refuse(first)
                 return
-            self._has_current_acls = False
+            self._has_current_acls = False  # A later refusal needs its own second look: ACLs may change until then.
 
         # Each of these ways ends with a call of `take`, at once or later.
         if type(first.command) in SLOW_WRITES:
@@ -318,7 +318,8 @@ class _Progress:
         refusal = self.owner.admit(request)
         assert refusal is not None
 
-        # The refusal is final on the second look, for an anonymous client, and if the client asked for a local read.
+        # The refusal is final on the second look. No ACL can admit a client that has not logged in, and a client that
+        # asks for a local read does not want to wait for the leader.
         if self._has_current_acls or not request.origin.principal or request.options.read == "local":
             self._has_current_acls = False
             self.take([refusal])
@@ -326,7 +327,7 @@ class _Progress:
 
         def look_again(errors: Sequence[Result]) -> None:
             if errors:
-                self.take([refusal])  # there is no leader to ask
+                self.take([refusal])  # No leader has confirmed the read in time, or this node is overloaded.
                 return
             self._has_current_acls = self._can_start = True
             self.go_on()

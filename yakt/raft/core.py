@@ -422,7 +422,10 @@ class RaftCore:
         if isinstance(role, Leader):
             fetch.advance_high_watermark(quorum, effects, role)
         elif isinstance(role, Follower) and role.download is None and end_offset == quorum.log.end_offset:
-            role.inflight = None  # The request in flight acknowledges fewer records, so replace it.
+            # A follower fetches only when its whole log is durable; otherwise the next flush does this. During a
+            # download, the request in flight is a FetchSnapshot, which must stay. Any other is replaced, because it
+            # may name an older offset, or say that the disk is still busy.
+            role.inflight = None
             fetch.send_request(quorum, effects, role)
 
     def _on_timer(self, effects: Effects) -> None:
@@ -575,6 +578,8 @@ class RaftCore:
         quorum = self.quorum
         peer = event.peer
         if peer.id == quorum.me.id:
+            # Two nodes have the same id, or this one has dialled itself. `yakt.peer.hello` refuses that already, but
+            # the core does not rely on it: another disk must never be taken for this node's.
             return
 
         quorum.trust.on_peer_met(effects, peer, event.standing, quorum.epoch, is_leader=self.is_leader)

@@ -239,7 +239,7 @@ def _truncate(quorum: Quorum, effects: Effects, role: Follower, point: OffsetAnd
 
 
 def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_id: OffsetAndEpoch) -> None:
-    """At the end of this step, the core sends the first FetchSnapshot."""
+    """Accept the snapshot that the leader offers, unless it must be refused or has to wait."""
     # A correct leader can continue this node's committed records, and needs no snapshot that ends among them.
     if snapshot_id.offset <= quorum.high_watermark:
         _refuse(quorum, effects, role, snapshot_id.offset)
@@ -262,7 +262,7 @@ def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_i
     if last is None or (last.snapshot_id, last.epoch) != (snapshot_id, quorum.epoch):
         quorum.last_download = SnapshotDownload(snapshot_id, quorum.epoch)
     role.download = quorum.last_download
-    role.request_at = effects.now
+    role.request_at = effects.now  # The first FetchSnapshot is due at once.
 
 
 def _was_damaged_lately(quorum: Quorum, now: Instant, snapshot_id: OffsetAndEpoch) -> bool:
@@ -561,6 +561,9 @@ def _reveal_missing_commits(quorum: Quorum, request: FetchRequest, mismatch: Mis
 
     A disk that was rolled back can elect such a leader. Its snapshot would silently replace those records, whereas
     the node refuses to truncate them (`_truncate`).
+
+    This works only while the log starts below the node's high watermark. A log that is trimmed further no longer shows
+    where the node's epoch ended, so the node looks like any that was away for long, and gets the snapshot.
     """
     common_end = quorum.log.end_of_epoch(request.last_fetched_epoch)
     lacks_committed = common_end.offset < (request.high_watermark or 0)

@@ -81,6 +81,8 @@ def take_request(service: NodeService, request: ForwardRequest, reply: Callable[
     requests = [line for line in parsed if isinstance(line, Request)]
 
     def respond(results: Sequence[Result], ends: Sequence[int] = (), epoch: Epoch | None = None) -> None:
+        # A new voter may be "not ready" only because this leader does not let it connect yet: `invite` allows that.
+        # An AddVoter is always alone in its group (`next_group`).
         if requests and isinstance(requests[0].command, AddVoter):
             results = [invite(service.node, *answered) for answered in zip(requests, results, strict=True)]
 

@@ -150,6 +150,7 @@ class SegmentedLog:
         while self.epochs and self.epochs[-1].offset >= batch.base_offset:
             self.epochs.pop()  # The epoch has no batch.
         assert not self.epochs or batch.leader_epoch > self.epochs[-1].epoch, f"{batch} is of an earlier epoch"
+        # The first batch after a snapshot may continue an epoch that began before the log start.
         opens = bool(batch.control) and isinstance(batch.control[0], LeaderChange)
         assert opens or (batch.base_offset == self.start_offset > 0), (
             f"{batch} does not start its epoch with a LeaderChange record"

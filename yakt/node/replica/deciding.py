@@ -169,6 +169,7 @@ class Deciding:
 
         if group.state is not ANSWERED:
             # An end of 0 marks a command that wrote nothing, so no commit will prove that this node still leads.
+            # The same would hold for a group without commands.
             if 0 in ends or not ends:
                 group.state = UNCONFIRMED
                 group.ticket = self._next_ticket()

@@ -267,12 +267,15 @@ class Driver:
 
         active = self.loader.active
         if active is None:
+            # `retry_at` is 0 unless forwarding pauses. Without a pause, queued groups wait for a leader or a link, and
+            # need no timer.
             waits_to_forward = self._queue.groups and self.forwarding.retry_at
             work_at = self.forwarding.retry_at if waits_to_forward else NEVER
         elif self._flush is not None:
             work_at = NEVER  # Nothing is decided during a flush, and its end brings a turn.
         elif self._queue.groups:
             # Groups that the last turn has left in the queue are decided at once, unless they wait for a roll call.
+            # Without a roll call, `wait_until` is 0, a time that has always passed.
             work_at = min(self._deciding.roll_calls.wait_until, active.deadline)
         else:
             work_at = active.deadline
@@ -345,6 +348,7 @@ class Driver:
                     self._for_observer = with_bytes
 
             elif type(effect) is do.Append:
+                # An epoch begins with a control batch. Of several batches any may be one, and they are not searched.
                 may_begin_epoch = len(effect.batches) > 1 or effect.batches[0].control
                 if may_begin_epoch and blocking_since is None:
                     blocking_since = self.environment.now()  # The first batch of an epoch needs several syncs.
@@ -481,6 +485,8 @@ class Driver:
         for group in (*self._pending.take_unconfirmed_writes(), *half_decided):
             for i, end in enumerate(group.ends):
                 if not end:
+                    # A command with a request id may be a retry whose first attempt was applied. So only a command
+                    # without one can be answered "not applied".
                     has_id = group.requests[i].origin.request
                     group.results[i] = changed_before_confirmed() if has_id else not_leader_any_more(self.leader_id)
             group.wait_end = max(group.ends)

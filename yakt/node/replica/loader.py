@@ -156,6 +156,7 @@ class Loader:
                 records_left -= max(len(changes) - batch.count, 0)  # One record can delete thousands of partitions.
                 self.on_applied()
             elif batch.base_offset == image.end_offset and _is_large(image, batch):
+                # A snapshot may end within a batch. Only `_replay` can skip the records that the image has already.
                 self._replaying = self._replay_in_pieces(batch)  # Each of the next calls replays one piece.
                 break
             else:

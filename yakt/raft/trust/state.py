@@ -245,6 +245,7 @@ class Trust:
 
     def _drops_from_distrusted(self, effects: Effects, peer: Peer, says: Says, claimed_epoch: Epoch) -> bool:
         """Whether `peer` is distrusted, and its message says something that it is not trusted with."""
+        # Each reason for distrust protects this node's log (`_judge`), so the table has those rows only under LOG.
         distrust = self.distrusted.get(peer.key.id)
         if distrust is None or not says & DROPPED[OwnLog.LOG, distrust]:
             return False
@@ -342,7 +343,9 @@ class Trust:
             # The peer runs an earlier release, or this node has no log: the first contact decides the voter's disk.
             self.admit_voter(effects, replica, epoch)
             if hello is not None and hello.lineage_id == _lineage_founded_by(replica) and self.me in hello.disks:
-                self._note_stored_disk()  # This disk voted for the first leader, whichever disks other nodes have met.
+                # The first leader knows this node by this disk. Another peer may have met an earlier disk before the
+                # first election, and so have made this node stop voting (OTHER_DISK). Take that back.
+                self._note_stored_disk()
         elif hello.lineage_id is not None:
             self._learn_disks(effects, replica, hello)  # Both have a log of the same lineage.
         elif voters.can_remember(replica.id, again=replica.id in self.unproven):
