@@ -189,7 +189,7 @@ def _change(
         after = _all_after(entity.kind, before, given, replace=replace)
         warnings = check_together(state, context.settings, entity.kind, before, after)
         if is_broker and not is_forwarded:
-            warnings = broker_configs.check_change(state, name, given, before, after)
+            warnings += broker_configs.check_change(state, name, given, before, after)
         for key in before:
             if key not in after:
                 records.append(ConfigRecord(resource_type, name, key, None))

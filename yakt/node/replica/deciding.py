@@ -108,14 +108,23 @@ class Deciding:
 
     def _reorder_queue(self, active: ActiveController, decided: Sequence[WriteGroup]) -> None:
         """Let other kinds of commands go first in the next turn. `decided` are the groups of this turn."""
-        head = self._queue.groups[0]
-        # The head was served last if it is partly decided, or if no group was finished. But if it only waited for own
-        # work, then no kind was served.
-        if decided or not self._must_wait(active, head):
-            served_last = head if head.state is DECIDING or not decided else decided[-1]
+        served_last = self._served_last(active, decided)
+        if served_last is not None:
             self._queue.put_last({kind_of(served_last)})
         if self.debt.pieces:
             self._queue.put_last(self.debt.kinds)
+
+    def _served_last(self, active: ActiveController, decided: Sequence[WriteGroup]) -> WriteGroup | None:
+        """The last group that this turn has worked on, if there is one."""
+        head = self._queue.groups[0]
+        if decided:
+            is_head_partly_decided = head.state is DECIDING
+            return head if is_head_partly_decided else decided[-1]
+
+        # No group was finished. The head has had the whole turn, unless it waits for own work.
+        if self._must_wait(active, head):
+            return None
+        return head
 
     def _must_wait(self, active: ActiveController, group: WriteGroup) -> bool:
         """Whether the group waits for own work. A large command that has been started always continues."""
