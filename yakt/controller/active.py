@@ -188,6 +188,7 @@ class ActiveController:
             origin = request.origin
             context = self._context
             if now != context.now:
+                # A new turn. Searching names for "did you mean" is slow, so each turn may do that only a few times.
                 self.delta.suggestions_left = SUGGESTIONS_MAX
             context.now = now
             context.now_ms = now_ms
@@ -279,6 +280,8 @@ class ActiveController:
         if broker is None or self.delta.brokers.get(command.id) is not broker:
             return False
 
+        # A broker without a session may have crashed, and be about to be fenced. `keep_alive` would start a new session
+        # for it, because only `heartbeat` checks for a crash.
         has_session = self.sessions.left_s(broker.id, broker.epoch, now) > 0
         return has_session and is_routine(self.image, command, broker)
 
@@ -337,7 +340,8 @@ class ActiveController:
         if decision.is_bulk:
             records = records[:BULK_RECORDS_SHOWN]
 
-        # Replay the records and take them back, so that a dry run fails where the command would.
+        # Replay the records and take them back, so that a dry run fails where the command would. Of a bulk decision,
+        # only the records that are shown are tried: the others are alike, and may be too many for one piece.
         try:
             values = [codec.encode(record, level) for record in records]
             self.delta.replay(self._context.next_offset, records, values)
