@@ -18,6 +18,7 @@ from yakt.config.settings import (
     VoterAddress,
 )
 from yakt.metadata.policies import ConfigRule, TopicPolicy
+from yakt.metadata.secret_text import without_secrets
 from yakt.net.address import Address
 from yakt.net.certificates import PrincipalRule
 from yakt.net.principal_rules import check_rules
@@ -54,7 +55,8 @@ def _is_a(value: object) -> str:
         case bool():
             return "true" if value else "false"
         case str():
-            return f'the text "{value if len(value) <= 40 else value[:37] + "..."}"'
+            text = without_secrets(value)
+            return f'the text "{text if len(text) <= 40 else text[:37] + "..."}"'
         case int() | float():
             return str(value)
         case list():

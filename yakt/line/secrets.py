@@ -8,6 +8,7 @@ secret, so a new message needs no care of its own, even if it shortens or escape
 
 import re
 import string
+from itertools import islice
 
 from yakt.errors import RefusedError
 from yakt.line.common_options import keys_of
@@ -19,12 +20,14 @@ from yakt.metadata.rows import BROKER_CONFIG
 from yakt.metadata.secret_text import PRIVATE_KEY, REDACTED, SECRET_KEY, SECRET_WORD, URL_WITH_PASSWORD
 
 _OPTIONS = frozenset(key for spec in COMMANDS for key in keys_of(spec)) | {"dry-run", "config", "server"}
+_LOGIN_OPTIONS = tuple(option.key for option in COMMANDS.get("SCRAM SET").options)
 _OPTIONS_WITH_P = "|".join(sorted(key for key in _OPTIONS if key.startswith("p")))
 _SIGNS = (
     SECRET_KEY,
     rf'{SECRET_WORD}(?="?\s*+=|"\s*+:)',  # a key, in a line or in JSON
     rf"(?<!\S)--?(?:{SECRET_WORD}|pass\b|pw\b)",  # the flags of other programs
     rf"(?<!\S)-(?!{_OPTIONS_WITH_P})p",  # -pPASSWORD, but not -partitions
+    r"(?i:\s(?:password|auth)\s(?![a-z-]+=|--))",  # a key without its equals sign, but not a topic of that name
     URL_WITH_PASSWORD,
     PRIVATE_KEY,
 )
@@ -34,18 +37,24 @@ _LIKE_PASSWORD = re.compile(r"\s*(?=[^\s@]\S{7})(?=\S*(?:[0-9]|[a-z][A-Z]))")
 _OF_BROKERS = re.compile(r"broker/|^\s*(@\S+\s+)?config\s+\S+\s+(?!\s|(topic|group|client-metrics)/)", re.IGNORECASE)
 """A command about brokers, or about the configs of something whose name is mistyped."""
 _CONFIG_NAME = re.compile(r"""(?<![\w./=-])[a-z][\w-]*+(?:\.[\w.-]++|(?="?\s*+=))""")
+_JOINED = re.compile(r"(?<!--config)=[^\s=]++=")
 _PIECE = re.compile(r"\\[a-z]|(?P<name>[\w.-]++)(?P<value>=[\w.-]*+(?!\S))?|\S")
+_PIECES_MAX = 1000
+_OTHER_LETTER = re.compile(r"[^\W\x00-\x7f]")
 _FLAG = re.compile(r"--[a-z][a-z-]*|-[a-z]")
 _PAIRS = string.ascii_letters + string.digits + "!?$%&*+~^|()<>;`"
-_EXCHANGED = {character: _PAIRS[place ^ 1] for place, character in enumerate(_PAIRS)}
+_EXCHANGED = {ord(character): _PAIRS[place ^ 1] for place, character in enumerate(_PAIRS)}
 """Neighbours change places, so a decoy has the same syntax: even a hexadecimal digit remains one."""
 
 
 def decoy_of(line: str) -> str:
     """A line of the same length, in which whatever may be a secret is different. Without any, the line itself."""
-    starts = (_after_sign(line), _after_login_command(line), _after_secret_config(line))
+    starts = (_after_sign(line), _after_login_command(line), _after_secret_config(line), _after_joined_config(line))
     start = min((one for one in starts if one is not None), default=len(line))
-    return line[:start] + _PIECE.sub(_exchanged_piece, line[start:])
+
+    # A node parses lines before any login, so the slow part of this work has a bound.
+    end = max((piece.end() for piece in islice(_PIECE.finditer(line, start), _PIECES_MAX)), default=start)
+    return line[:start] + _PIECE.sub(_exchanged_piece, line[start:end]) + _exchanged(line[end:])
 
 
 def _after_sign(line: str) -> int | None:
@@ -71,22 +80,30 @@ def _after_secret_config(line: str) -> int | None:
     return None
 
 
+def _after_joined_config(line: str) -> int | None:
+    """A second equals sign in one word may be that of a plug-in's password."""
+    found = _OF_BROKERS.search(line) and _JOINED.search(line)
+    return found.end() if found else None
+
+
 def _exchanged_piece(piece: re.Match[str]) -> str:
     """Options, flags, the names of configs and escapes stay: otherwise the decoy would have faults of its own."""
     if piece[0].startswith("\\"):
         return piece[0]
 
     name = piece["name"] or ""
-    is_option = name in _OPTIONS and piece.string.startswith("=", piece.end(1))
+    is_key = bool(name) and piece.string.startswith("=", piece.end(1))
+    is_option = is_key and name in _OPTIONS
+    is_misspelled_option = is_key and find_similar(name, _LOGIN_OPTIONS) is not None
     if is_option and not re.search(SECRET_WORD, name):
         return piece[0]
-    if is_option or _FLAG.fullmatch(name) or is_known_key("broker", name):
+    if is_option or is_misspelled_option or _FLAG.fullmatch(name) or is_known_key("broker", name):
         return name + _exchanged(piece["value"] or "")
     return _exchanged(piece[0])
 
 
 def _exchanged(text: str) -> str:
-    return "".join(_EXCHANGED.get(one) or (chr(ord(one) ^ 1) if one.isalnum() else one) for one in text)
+    return _OTHER_LETTER.sub("\ufffd", text).translate(_EXCHANGED)
 
 
 def shared_words(message: str, for_decoy: str) -> str:

@@ -11,7 +11,7 @@ from yakt.metadata import errors
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
 from yakt.metadata.config_keys import KNOWN_KEYS
 from yakt.metadata.demotion import DEMOTED
-from yakt.metadata.secret_text import SECRET_KEY
+from yakt.metadata.secret_text import SECRET_KEY, without_secrets
 
 _LISTENER_PREFIX = re.compile(r"^listener\.name\.[^.]*\.(?:[^.]+\.(?=sasl\.|connections\.max\.reauth))?")
 _KEY_AFTER_COMMA = re.compile(r",\s*+([\w.-]++)\s*+=")
@@ -37,7 +37,7 @@ def check_separation(kind: str, given: Mapping[str, str | None]) -> None:
         if "=" in value and is_known_key(kind, key):
             _check_single_value(kind, key, value)
         if kind == "broker" and not is_known_key(kind, key):
-            _check_unknown_key(key, value, previous)
+            _check_unknown_key(key, value, previous, given.get(previous) or "")
         previous = key
 
 
@@ -53,15 +53,18 @@ def _check_single_value(kind: str, key: str, value: str) -> None:
             )
 
 
-def _check_unknown_key(key: str, value: str, previous: str) -> None:
+def _check_unknown_key(key: str, value: str, previous: str, previous_value: str) -> None:
     """A password with an equals sign, as in Base64, can turn into the name of a config, and names are always shown."""
     if found := _RUNS_INTO_SECRET.search(key):
         why = f"The name {found[1]} seems to run into its value, so nothing was written. Put = between them"
         raise errors.invalid_config(found[1], why)
 
-    is_like_base64 = value in ("", "=") and not key.islower()
-    follows_password = "." not in key and _ENDS_AS_SECRET.search(previous) is not None
-    if previous and (is_like_base64 or follows_password):
+    is_word_with_digits = "." not in key and any(map(str.isdigit, key))
+    is_like_base64 = not key.islower() and (value in ("", "=") or is_word_with_digits)
+    follows_password = is_known_key("broker", previous) and (
+        _ENDS_AS_SECRET.search(previous) is not None or without_secrets(previous_value) != previous_value
+    )
+    if previous and (is_like_base64 or (follows_password and "." not in key)):
         raise errors.invalid_config(
             previous[:200],
             f"The word after {previous[:200]} seems to be part of its value, so nothing was written. Put a value with "

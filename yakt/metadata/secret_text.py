@@ -26,6 +26,7 @@ _POSSIBLE_START = "|".join(
         rf"{SECRET_WORD}[\"']?\s*+=",
         r"[a-z0-9]\.[a-z][\w-]*+\s*+=",  # A plug-in's password may have any name.
         URL_WITH_PASSWORD,
+        r"https?://[\w.-]++:(?![0-9]*+(?![\w!%*+]))",  # No port follows, so the URL may be cut within its password.
     )
 )
 

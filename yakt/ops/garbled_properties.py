@@ -43,7 +43,8 @@ def jaas_without_stray_secrets(text: str) -> dict[str, str]:
     options = {}
     for name, value in jaas_options(text).items():
         is_quoted = f'"{name}"' in text or f"'{name}'" in text
-        if is_quoted or ":" not in name:  # Kafka refuses `user_ann:password`.
+        lacks_equals_sign = ":" in name or value == "="  # That value is the rest of a password in Base64.
+        if is_quoted or not lacks_equals_sign:
             options[name] = value
     if "username" in options:
         options["username"] = _NEXT_OPTION.sub(REDACTED, options["username"])
