@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 import trio
 
+from yakt.kafka.error_codes import ErrorCode
 from yakt.ops.brokers.admin import Admin, Failure
 from yakt.ops.brokers.model import PartitionName
 
@@ -153,6 +154,11 @@ async def read_lags(admin: Admin, handovers: Collection[Handover]) -> Lags:
         name, leader, successor = handover
         leader_end = leader_ends[leader][name]
         successor_end = watermarks[leader][name] if successor is None else successor_ends[successor][name]
+        if isinstance(successor_end, Failure) and successor_end.code == ErrorCode.OFFSET_NOT_AVAILABLE:
+            # A leader withholds a high watermark that is below the start of its epoch (KIP-207). So this error proves
+            # that some records are not committed, and it may be all of them.
+            successor_end = 0
+
         if isinstance(leader_end, Failure):
             lags[handover] = leader_end
         elif isinstance(successor_end, Failure):

@@ -367,6 +367,8 @@ class ModelCluster:
         def end(broker, name):
             if failure := self.refusals.get(("offsets", broker)) if broker in self.live else DOWN:
                 return failure
+            if only_committed and (failure := self.refusals.get(("watermarks", broker))):
+                return failure
             return self.tails[name].end_at(None if only_committed else broker) if name in self.tails else 0
 
         if wanted:

@@ -5,7 +5,8 @@ import trio
 
 from tests.ops.brokers.tails import Tail
 from tests.ops.reassign.executor.model_cluster import DOWN, apply, apply_for, later
-from yakt.ops.brokers.admin import Resource
+from yakt.kafka.error_codes import ErrorCode
+from yakt.ops.brokers.admin import Failure, Resource
 
 LOGS = ("logs", 0)
 
@@ -80,7 +81,7 @@ async def test_the_removal_of_a_leader_under_min_isr_is_warned_of(kafka, path, w
     ("was", "tail", "is_cancelled"),
     [
         pytest.param([1], {"write_rate": 100}, True, id="acks=1 under min ISR"),
-        pytest.param([1], {"backlog": 3}, False, id="the last writes with acks=all"),
+        pytest.param([1], {"backlog": 300_000}, True, id="one burst with acks=1"),
         pytest.param([1], {"backlog": 3, "write_rate": 100, "copy_rate": 100}, False, id="min ISR was lowered"),
         pytest.param([1, 3], {"write_rate": 100}, False, id="a member of the ISR pauses"),
     ],
@@ -93,3 +94,26 @@ async def test_a_move_is_cancelled_only_if_records_pile_up_under_min_isr(kafka, 
     run = await apply_for(100, kafka, path)
     assert (kafka.replicas("logs") == [was], run.status) == (is_cancelled, 5 if is_cancelled else 0)
     assert ("it would delete the records" in str(run.of("skipped"))) == is_cancelled
+
+
+async def test_the_last_writes_with_acks_all_before_a_follower_failed_cancel_no_move(kafka, path, nursery):
+    def fail_follower():
+        kafka.tails[LOGS] = Tail(2, backlog=3)
+        kafka.kill(3)
+
+    kafka.create("logs", [1, 3], size=20_000)
+    kafka.configure(Resource.topic("logs"), {"min.insync.replicas": "2"})
+    kafka.plan(path, {LOGS: [2, 4]})
+    later(nursery, 2, fail_follower)
+    run = await apply_for(200, kafka, path)
+    assert (kafka.replicas("logs"), run.of("skipped")) == ([[2, 4]], [])
+
+
+async def test_a_restarted_leader_that_withholds_its_high_watermark_is_not_removed(kafka, path):
+    kafka.create("logs", [1, 2])
+    kafka.tails[LOGS] = Tail(2, backlog=3000)
+    kafka.refusals["watermarks", 1] = Failure(ErrorCode.OFFSET_NOT_AVAILABLE, "")
+    kafka.plan(path, {LOGS: [3, 2]})
+    run = await apply_for(60, kafka, path)
+    assert kafka.started == []
+    assert "that are not committed" in run.reasons("waiting")[LOGS]

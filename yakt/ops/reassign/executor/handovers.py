@@ -37,6 +37,8 @@ class Handovers:
         """The values at the start of the run, for the topics that have something to copy."""
         self._uncommitted: Lags = {}
         """What `find_endangered` has seen in the last round."""
+        self._harmless: dict[Handover, int] = {}
+        """For each running move under min ISR, the number of uncommitted records at the first look."""
         self._warnings: set[str] = set()
 
     async def check_elections(self, partitions: Mapping[PartitionName, PartitionState]) -> dict[PartitionName, str]:
@@ -69,14 +71,22 @@ class Handovers:
         earlier = self._uncommitted
         self._uncommitted = await read_lags(self._admin, entries)
 
+        # Writes with acks=all leave a few uncommitted records when a follower fails, but are refused from then on. So
+        # only the records after the first look prove that somebody writes with acks=1.
+        self._harmless = {handover: count for handover, count in self._harmless.items() if handover in entries}
+        for handover in entries:
+            first = self._uncommitted.get(handover)
+            if not isinstance(first, Failure):
+                self._harmless.setdefault(handover, 0 if first is None else first.records)
+
         reasons = {}
         for handover, lag in self._uncommitted.items():
             before = earlier.get(handover)
             if not isinstance(lag, Lag) or not isinstance(before, Lag):
                 continue
-            # Writes with acks=all leave a few uncommitted records when a follower fails, but are refused from then on.
-            is_piling_up = lag.successor_end == before.successor_end and lag.leader_end > before.leader_end
-            if is_piling_up:
+            does_watermark_stand_still = lag.successor_end == before.successor_end
+            has_new_records = lag.leader_end > before.leader_end or lag.records > self._harmless[handover]
+            if does_watermark_stand_still and has_new_records:
                 reasons[entries[handover]] = (
                     f"it would delete the records that are being written with acks=1 under min ISR: {_ADVICE}, and run "
                     "apply again"
