@@ -8,10 +8,20 @@ import pytest
 from tests.controller.cluster import SETTINGS, Cluster, code_of
 from tests.node.cluster import parse
 from tests.support.policies import policies_of
-from tests.support.recipes import DOCS, blocks, pasted, production_settings, raise_feature_levels
+from tests.support.recipes import (
+    DOCS,
+    blocks,
+    controller_of,
+    pasted,
+    production_settings,
+    raise_feature_levels,
+    recommended_controller,
+    timeouts,
+)
 from yakt.cli import main
 from yakt.config.file import parse_config
 from yakt.config.remarks import notation_warnings
+from yakt.metadata import recommended
 from yakt.metadata.commands import RegisterKafkaBroker
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, SUPPORTED
 from yakt.metadata.records import BrokerFeature
@@ -42,6 +52,17 @@ def test_all_toml_examples_fit_into_one_generated_file(tmp_path, monkeypatch, pr
         assert set(config.controller.topic_policies) == set(policies_of(production_settings()))
         assert (config.controller.detect_broker_crashes, config.access.required) == (True, True)
         assert list(notation_warnings(config)) == []
+
+
+def test_the_manual_recommends_the_declared_configuration():
+    assert controller_of(pasted("", *blocks("operations.md", "toml"))) == recommended_controller()
+    rows = {
+        "brokers": recommended.BROKER_TIMEOUTS,
+        "all producers|Java": recommended.JAVA_PRODUCER,
+        "all producers|librdkafka[^|]*": recommended.LIBRDKAFKA_PRODUCER,
+    }
+    for where, settings in rows.items():
+        assert timeouts(where) == {key: str(value) for key, value, _ in settings}
 
 
 @pytest.fixture

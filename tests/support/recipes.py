@@ -3,6 +3,10 @@
 import re
 from pathlib import Path
 
+from yakt.config.file import parse_tables
+from yakt.metadata import recommended
+from yakt.ops.setup.init.formats import toml_table
+
 DOCS = Path(__file__).parents[2] / "docs"
 
 
@@ -23,6 +27,22 @@ def pasted(text, *examples):
             others = re.sub(rf"(?m)^({names}) = .*\n", "", table[1])
             text = text[: table.start(1)] + keys + others + text[table.end(1) :]
     return text
+
+
+def controller_of(text):
+    return parse_tables(text, "the manual", ["controller"])[0]["controller"]
+
+
+def recommended_controller():
+    """The table [controller] by the declaration, with which its copies are compared."""
+    policy = toml_table("[[controller.topic_policies]]", recommended.INTERNAL_TOPICS_POLICY)
+    return controller_of(toml_table("[controller]", recommended.controller_settings()) + policy)
+
+
+def timeouts(where):
+    """The settings in those rows of the manual's table of timeouts whose first cell matches."""
+    cells = re.findall(rf"^\| (?:{where}) \|(.*?)\|", (DOCS / "broker-failures.md").read_text(), re.MULTILINE)
+    return dict(re.findall(r"`([\w.]+)=(\d+)`", "".join(cells)))
 
 
 def production_settings():

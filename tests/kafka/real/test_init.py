@@ -164,6 +164,8 @@ def test_the_printed_steps_give_a_safe_cluster_that_grows_without_a_restart(oper
     assert "zoné2" in yakt("broker", "list")
     assert "replication=3" in yakt("topic", "create", "by-default")
     assert "POLICY_VIOLATION" in run_yakt("topic", "delete", "__consumer_offsets")[1]
+    check_that_there_is_no_risk()
+    check_that_there_is_no_risk("--bootstrap-server", BOOTSTRAP, "--command-config", ADMIN)
 
     check_that_strangers_are_refused()
     check_that_prometheus_can_only_describe()
@@ -177,6 +179,7 @@ def test_the_printed_steps_give_a_safe_cluster_that_grows_without_a_restart(oper
     commit(shop, "shop.orders", "before")
     assert operator.consume("shop.orders", 1, "cluster/clients/shop/client.properties", "shop.billing") == ["before"]
     assert write(shop, "hello", "not its topic") == "TOPIC_AUTHORIZATION_FAILED"
+    check_that_there_is_no_risk()
 
     # The leader of the first topic is killed.
     [partition] = rows("partition", "list", "topic=hello")
@@ -187,6 +190,11 @@ def test_the_printed_steps_give_a_safe_cluster_that_grows_without_a_restart(oper
     records = load.read_all(BOOTSTRAP, "hello", **login_of("admin"))
     assert [value for _, _, value in records] == ["hello", "committed", "after"]
     assert operator.have_all_started()
+
+
+def check_that_there_is_no_risk(*options):
+    verdict = json.loads(yakt("check", "--json", *options).splitlines()[-1])
+    assert (verdict["safe"], verdict["risks"], verdict["unchecked"]) == (True, [], [])
 
 
 def check_that_strangers_are_refused():

@@ -1,4 +1,7 @@
-"""The configuration that the manual recommends and its example policies, with real brokers, TLS and logins."""
+"""The configuration that the manual recommends and its example policies, with real brokers, TLS and passwords.
+
+CI starts that configuration in test_init.py.
+"""
 
 import re
 from contextlib import closing, contextmanager
@@ -18,19 +21,13 @@ from tests.kafka.real.secure_writes import MECHANISM, PARTITIONS, add_users, che
 from tests.ops.roll.rolls import Rolls
 from tests.support.cluster import steady
 from tests.support.polling import eventually
-from tests.support.recipes import DOCS, production_settings, raise_feature_levels
-from yakt.config.file import parse_tables
+from tests.support.recipes import controller_of, production_settings, raise_feature_levels, timeouts
 from yakt.errors import RefusedError
 from yakt.lab.dev import processes
 from yakt.lab.dev.configs import dev_configs, for_brokers
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, BEFORE_RELEASE]
 BROKERS = (11, 12, 13)
-
-
-def timeouts(where):
-    cells = re.findall(rf"^\| (?:{where}) \|(.*?)\|", (DOCS / "broker-failures.md").read_text(), re.MULTILINE)
-    return dict(re.findall(r"`([\w.]+)=(\d+)`", "".join(cells)))
 
 
 class Stage:
@@ -83,7 +80,7 @@ def shared(kafka_tools, tmp_path_factory):
         return for_known_users(steady(attrs.evolve(config, controller=controller)), certs, BROKERS)
 
     skip_unless_disks_can_hang()
-    controller = parse_tables(production_settings(), "the manual", ["controller"])[0]["controller"]
+    controller = controller_of(production_settings())
     directory = tmp_path_factory.mktemp("recommended")
     with (
         admin_certificate(directory) as certs,
@@ -107,16 +104,12 @@ def test_the_feature_levels_are_those_that_kafka_gives_a_new_cluster(stage):
     assert levels == dict(mapping) | {"kraft.version": "0"}  # as for any static quorum
 
 
-def test_a_topic_without_a_replication_factor_gets_three_replicas(stage):
-    assert stage.cluster.ask("TOPIC CREATE by-default").pairs["replication"] == 3
-
-
 @pytest.mark.parametrize(
     ("client", "is_raised", "exposed"),
     [
         ("Java", True, []),
-        pytest.param("librdkafka", True, ["aborted"], marks=BEFORE_RELEASE),
-        pytest.param("Java", False, ["aborted"], marks=BEFORE_RELEASE),
+        ("librdkafka", True, ["aborted"]),
+        ("Java", False, ["aborted"]),
     ],
 )
 def test_a_delayed_commit_exposes_aborted_records_only_where_the_manual_warns(stage, client, is_raised, exposed):

@@ -11,6 +11,7 @@ import tomli
 import yaml
 
 from tests.support.policies import EXAMPLE, policies_of
+from tests.support.recipes import recommended_controller
 from tests.tools.chart.control_plane import CHART, helm, need, umbrella
 from tests.tools.chart.objects import EVERYTHING, SECURE, objects_of, pods_of
 from tests.tools.chart.rules import format_rules, rules
@@ -18,7 +19,8 @@ from yakt import __version__
 from yakt.config.exposure import lockout_warning, port_warnings
 from yakt.config.file import parse_config
 from yakt.config.settings import Config
-from yakt.metadata.kafka_releases import RELEASE_PATTERN, RELEASE_WORDS
+from yakt.metadata import recommended
+from yakt.metadata.kafka_releases import NEWEST_RELEASE, RELEASE_PATTERN, RELEASE_WORDS
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 DIGEST = "sha256:" + "0123456789abcdef" * 4
@@ -116,6 +118,14 @@ def test_a_release_version_reaches_the_file_and_restarts_no_node(tmp_path, rewri
 def test_the_policies_of_the_manual_reach_the_node(tmp_path: Path) -> None:
     config = config_of(helm(tmp_path, "template", "yakt", values={"settings": tomli.loads(EXAMPLE)}).stdout)
     assert config.controller.topic_policies == policies_of()
+
+
+def test_the_production_values_are_the_recommended_configuration(tmp_path: Path) -> None:
+    config = config_of(helm(tmp_path, "template", "yakt", values=(CHART / "values-production.yaml").read_text()).stdout)
+    assert config.controller == recommended_controller()
+    assert config.quorum.kraft_version == recommended.DYNAMIC_QUORUM.value
+    assert (config.cluster.release_version, config.access.required) == (NEWEST_RELEASE, True)
+    assert [*port_warnings(config), lockout_warning(config)] == [None]
 
 
 def test_the_rules_for_settings_are_those_of_a_node(rewrite: bool) -> None:

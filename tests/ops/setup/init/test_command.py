@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.support.recipes import blocks, recommended_controller
+from yakt import __version__
 from yakt.cli import main
 from yakt.config.exposure import lockout_warning, port_warnings
 from yakt.config.file import parse_config
@@ -68,9 +70,7 @@ def test_nodes_and_brokers_get_the_recommended_configuration(cluster):
     for node_id, host in enumerate(("n1", "n2.example", "fd00::3"), 1):
         config = config_of(cluster / host / "node.toml")
         assert (config.node.id, config.cluster.release_version, config.quorum.kraft_version) == (node_id, "4.4", 1)
-        assert all(getattr(config.controller, key) == value for key, value, _ in recommended.controller_settings())
-        [policy] = config.controller.topic_policies
-        assert (set(policy.topics), policy.protected) == (set(recommended.INTERNAL_TOPICS), True)
+        assert config.controller == recommended_controller()
         listeners = [(one.tls, one.listen.is_wildcard, one.advertised.host) for one in config.listeners.values()]
         assert listeners == [(True, True, host)] * 4
         assert (config.access.required, list(port_warnings(config)), lockout_warning(config)) == (True, [], None)
@@ -91,7 +91,11 @@ def test_a_host_gets_only_its_own_keys_and_nobody_else_can_read_them(written):
 
 def test_the_printed_commands_install_each_file_where_the_settings_expect_it(capsys):
     assert init(hosts="h1", brokers="h1") == main(["init", "cluster", "--add-clients", "shop"]) == 0
-    commands = [shlex.split(line) for line in capsys.readouterr().out.splitlines() if "install -D" in line]
+    printed = [line.strip() for line in capsys.readouterr().out.splitlines()]
+    manual = blocks("operations.md", "sh", "Start the servers")[0].replace("VERSION", __version__)
+    assert {line.partition("   #")[0] for line in manual.splitlines()} < set(printed)
+
+    commands = [shlex.split(line) for line in printed if "install -D" in line]
     sources = {"yakt": "h1", "kafka": "h1", "prometheus": "admin", "USER": "clients/shop"}
     installed = {}
     for words in commands:
