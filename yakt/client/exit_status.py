@@ -16,7 +16,7 @@ MEANINGS = {
 }
 
 VERDICTS = ("ready", "safe")
-"""The keys with which the OK of a check, HEALTH or WHATIF, says whether all is well."""
+"""The keys with which the OK of CHECK, HEALTH or WHATIF says whether all is well."""
 _STATUSES = {"UNKNOWN_COMMAND": USAGE, "BAD_SYNTAX": USAGE, "NO_LEADER": NOT_REACHED}
 
 
