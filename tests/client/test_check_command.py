@@ -41,7 +41,7 @@ def test_the_printed_commands_end_every_risk_of_topics_while_writes_go_on(kafka,
     for name, (replicas, configs) in topics.items():
         kafka.create_topic(name, assignment=[replicas], configs=configs)
     kafka.create_topic("__share_group_state", assignment=[[12, 13]])
-    brokers = "--bootstrap-server", kafka.bootstrap_servers
+    brokers = "--bootstrap-server", kafka.bootstrap_servers, "--ignore", "transactions_unprotected,features_off"
     for findings in check(*node), check(*brokers):
         assert [(code, findings[code]["examples"]) for code in problems(findings)] == [
             ("single_replica", ["single"]),
@@ -58,6 +58,11 @@ def test_the_printed_commands_end_every_risk_of_topics_while_writes_go_on(kafka,
                 assert cli.main(words) == 0, words
             assert problems(check(*node)) == left
     assert not problems(check(*brokers))
+
+
+def test_brokers_are_asked_for_the_features_that_can_be_off(kafka):
+    [command] = check("--bootstrap-server", kafka.bootstrap_servers)["transactions_unprotected"]["commands"]
+    assert command == "kafka-features.sh --bootstrap-server BROKER upgrade --feature transaction.version=2"
 
 
 def test_a_broker_that_is_down_is_unknown_only_to_the_other_brokers(kafka, node):

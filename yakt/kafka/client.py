@@ -26,7 +26,9 @@ from yakt.wire.frame import FrameDecoder, encode_frame
 READING = (*apis.BEFORE_LOGIN, apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_QUORUM, apis.DESCRIBE_CLUSTER)
 """The APIs that are needed to follow the log. None of them changes the cluster."""
 API_VERSIONS_VERSION = 3
-"""The version of ApiVersions that is sent. Every Kafka release with KRaft supports it."""
+"""The version of ApiVersions that opens a connection. Every Kafka release with KRaft supports it."""
+ALL_FEATURES_VERSION = 4
+"""Earlier versions of ApiVersions leave out the supported features that can be off (KAFKA-17492)."""
 RESPONSE_SIZE_MAX = 64 << 20
 """Kafka 3.9 sends 8 MiB of records, however few were asked for."""
 LIFETIME_SHARE = 0.75
@@ -240,6 +242,9 @@ class Connection:
             one = theirs.get(api.key)
             if one is not None and one.min_version <= api.max_version and api.min_version <= one.max_version:
                 self._versions.setdefault(api.key, min(one.max_version, api.max_version))
+        api_versions = theirs.get(apis.API_VERSIONS.key)
+        if api_versions is not None and api_versions.max_version >= ALL_FEATURES_VERSION:
+            self._versions[apis.API_VERSIONS.key] = ALL_FEATURES_VERSION
         if self.settings.role == "broker" and apis.DESCRIBE_LOG_DIRS.key not in theirs:
             raise KafkaRefusalError(f"{self.address} is a controller's listener: name the address of a broker")
         if self.settings.role == "controller" and not self.offers(apis.FETCH_SNAPSHOT):
