@@ -105,6 +105,7 @@ _QUESTIONS = {
     "health": "check whether a write would commit, and what needs attention",
     "explain": "diagnose a partition (orders:0), a broker (broker/1) or a failing write",
     "whatif": "predict the effect of an outage: whatif down --rack a",
+    "check": "list what will hurt later, and how to prevent it",
     "history": "show who changed something, when and why: history topic/orders",
     "help": "list all commands that a server accepts; help topic create explains one",
 }
@@ -312,7 +313,7 @@ def _overview() -> str:
         "  yakt acl --help",
         "",
         "--server HOST:PORT[,…] or $YAKT_SERVER names the servers; by default, they are 127.0.0.1:7201 to 7203.",
-        "--bootstrap-server HOST:PORT asks Kafka's brokers instead, for whatif, explain, summary and some lists.",
+        "--bootstrap-server HOST:PORT asks Kafka's brokers, for check, whatif, explain, summary and some lists.",
         "--user USER or $YAKT_USER logs in; the password is $YAKT_PASSWORD, or is prompted for.",
         "--json prints JSON. --raw or YAKT_RAW=1 prints the lines of the protocol, as a pipe gets them.",
         "",

@@ -273,6 +273,9 @@ def test_the_printed_variables_reach_a_node_whose_certificate_names_only_its_hos
         export = re.search("export .*", told)[0]
         assert ("127.0.0.1" in export) == (listener == SSL)
         subprocess.run(f"{export}; {shlex.join(yakt_command('snapshot', 'save', 'backup'))}", shell=True, check=True)
+        assert told.split()[-2:] == ["yakt", "check"]
+        checked = subprocess.run(f"{export}; {shlex.join(yakt_command('check'))}", shell=True, capture_output=True)
+        assert (checked.returncode, b"code=no_metrics" in checked.stdout) == (5, True), checked
     assert "enforces none" not in Path("log").read_text()
 
 

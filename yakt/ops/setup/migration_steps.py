@@ -19,6 +19,7 @@ def for_controller(server: KafkaServer, service: NodeService, node_file: Path) -
     yield "3. Start all nodes."
     yield from _start_node(service, node_file)
     yield from _look(server, 4)
+    yield from _check(5)
 
 
 def for_combined_quorum(server: KafkaServer, service: NodeService, node_file: Path, broker_file: Path) -> Iterator[str]:
@@ -49,6 +50,7 @@ def for_combined_quorum(server: KafkaServer, service: NodeService, node_file: Pa
     yield f"Keep {server.file} for a rollback, which needs a restore too. Never put the old metadata logs back."
     if server.stored.voters:
         yield f"After a rollback, the quorum is static: controller.quorum.voters={format_voters(translation.voters)}"
+    yield from _check(8)
 
 
 def for_broker(server: KafkaServer, broker_file: Path) -> Iterator[str]:
@@ -99,6 +101,11 @@ def _look(server: KafkaServer, step: int) -> Iterator[str]:
     yield f"{step}. Check that no broker is fenced. All later yakt commands need these variables too:"
     yield _command("export", *variables)
     yield _command("yakt broker", "list")
+
+
+def _check(step: int) -> Iterator[str]:
+    yield f"{step}. List the risks that remain, each with its remedy:"
+    yield _command("yakt", "check")
 
 
 def _start_broker(server: KafkaServer, broker_file: Path) -> Iterator[str]:
