@@ -195,13 +195,18 @@ class SnapshotFiles:
 
     def bootstrap_control(self) -> tuple[ControlRecord, ...]:
         """The KRaftVersion and Voters records of the 0-0 checkpoint that `kafka-storage format` writes, if there is
-        one.
+        one and it names voters.
         """
         name = fmt.snapshot_name(fmt.BOOTSTRAP_SNAPSHOT_ID)
         if (data := self.disk.load(name)) is None:
             return ()
         records = [record for batch in self._batches(fmt.BOOTSTRAP_SNAPSHOT_ID, len(data)) for record in batch.control]
         self.disk.small_files[name] = data  # The next start may need this file too.
+
+        # With --no-initial-controllers, Kafka 4.4 writes kraft.version 1 without voters. A leader that took this level
+        # would never write it into the log, from which brokers and the other nodes learn it.
+        if not any(isinstance(record, Voters) for record in records):
+            return ()
         return tuple(record for record in records if isinstance(record, KRaftVersion | Voters))
 
     # --- serving ---
