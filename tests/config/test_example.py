@@ -139,3 +139,19 @@ def test_a_new_cluster_id_never_looks_like_an_option(tmp_path, monkeypatch):
     monkeypatch.setattr(uuid, "uuid4", lambda: next(drawn))
     assert main(["example-config", str(tmp_path)]) == 0
     assert load_config(tmp_path / "node1.toml").cluster.id == "BAQEBAQEBAQEBAQEBAQEBA"
+
+
+def test_a_release_version_is_written_only_for_a_new_cluster(tmp_path, capsys):
+    assert main(["example-config", str(tmp_path), "--release-version", "4.1-IV1"]) == 0
+    joining = ["example-config", str(tmp_path), "--join", str(tmp_path / "node1.toml"), "--id", "4"]
+    assert main([*joining, "--release-version", "4.4"]) == 1
+    assert "is for a new cluster" in capsys.readouterr().err
+    assert main(joining) == 0
+    assert [load_config(file).cluster.release_version for file in tmp_path.glob("*.toml")] == ["4.1-IV1"] * 4
+
+
+def test_an_unknown_release_is_refused_before_anything_is_written(tmp_path, capsys):
+    with pytest.raises(SystemExit):
+        main(["example-config", str(tmp_path), "--release-version", "latest"])
+    assert '"latest" is not a supported release version' in capsys.readouterr().err
+    assert not list(tmp_path.iterdir())

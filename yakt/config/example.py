@@ -15,6 +15,7 @@ from yakt.config.further_node import further_node
 from yakt.errors import ConfigError
 from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
 from yakt.ids import Uuid, format_uuid
+from yakt.metadata.kafka_releases import parse_release
 from yakt.net.address import Address
 
 SIZES = (1, 3, 5)
@@ -40,7 +41,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> "argparse._MutuallyExclusi
     )  # fmt: skip
     parser.add_argument("--id", type=int, help="the id of the new node")
     parser.add_argument("--host", help="the machine of the new node, by name or IP address (default: the same machine)")
+    parser.add_argument(
+        "--release-version", type=_check_release, metavar="RELEASE",
+        help="start the new cluster at the feature levels of this Kafka release, such as 4.4 (default: 3.9)",
+    )  # fmt: skip
     return places
+
+
+def _check_release(text: str) -> str:
+    try:
+        parse_release(text)
+    except ValueError as exc:
+        raise argparse.ArgumentTypeError(str(exc)) from None
+    return text
 
 
 def _parse_host(text: str) -> str:
@@ -85,6 +98,8 @@ def run(arguments: argparse.Namespace) -> int:
             heading = f"Node {node} of {nodes} on {hosts[node - 1] if hosts else 'this machine'}."
             named = Path(file.name) if hosts else file
             text = format_example(node, nodes, heading, cluster_id, data, named, hosts)
+            if arguments.release_version is not None:
+                text = re.sub(r"(?m)^# release_version = .*", f'release_version = "{arguments.release_version}"', text)
             if missing:
                 text = re.sub(r"(?m)^(\[http\].*\n)(listen = )", r"# \1# \2", text)
             file.write_text(text, encoding="utf-8")
@@ -92,6 +107,8 @@ def run(arguments: argparse.Namespace) -> int:
         raise ConfigError([f"{exc.filename}: cannot be written: {exc.strerror}"]) from None
     if missing:
         print(f"The table [http] is commented out, because it needs more packages: {command_to_install(*missing)}")
+    if arguments.release_version is not None:
+        print("First set min_insync_replicas in each file to the cluster's min ISR, usually 2 with three replicas.")
     print(
         "Copy each file to its machine, and start the node there:" if hosts else "Start each node in its own terminal:"
     )

@@ -41,6 +41,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Write the files, and print what to do next. Raises ConfigError."""
+    is_for_existing_cluster = any((arguments.update, arguments.join, arguments.from_kafka))
+    if arguments.release_version is not None and is_for_existing_cluster:
+        raise ConfigError(
+            ["--release-version is for a new cluster: omit it, and raise the levels with yakt feature set"]
+        )
+
     if arguments.update is not None or arguments.voters is not None:
         others = (arguments.directory, arguments.id, arguments.host)
         if arguments.update is None or arguments.voters is None or others != (None, None, None):
