@@ -87,3 +87,24 @@ def test_a_small_terminal_ends_with_the_codes_and_breaks_no_command(node, has_ex
 def test_a_mistyped_code_is_refused(node, capsys):
     assert cli.main(["check", *node, "--ignore", "elr-off"]) == 1
     assert "unknown name elr-off; choose from single_replica" in capsys.readouterr().err
+
+
+def test_configs_that_brokers_withhold_are_not_taken_for_defaults(tmp_path):
+    config = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+    with KafkaCluster(security_protocol="SASL_PLAINTEXT", users={"admin": "a", "ann": "b"}, config=config) as kafka:
+        kafka.create_topic("mine")
+        kafka.create_topic("secret", replication=1)
+        login = tmp_path / "ann.properties"
+        login.write_text("\n".join(map("=".join, kafka.client_config("java", user="ann").items())))
+
+        def check_with(resource, operation):
+            kafka.client.ask("ACL ADD", resource, principal="User:ann", operation=operation)
+            options = "--command-config", str(login), "--ignore", "transactions_unprotected,features_off"
+            return check("--bootstrap-server", kafka.bootstrap_servers, *options)
+
+        assert problems(check_with("topic/mine", "DESCRIBE")) == ["not_permitted"]
+        assert problems(check_with("cluster/", "DESCRIBE,DESCRIBE_CONFIGS")) == ["not_permitted"]
+        findings = check_with("topic/mine", "DESCRIBE_CONFIGS")
+        assert problems(findings) == ["min_isr_one", "not_permitted"]
+        assert "--entity-name mine" in findings["min_isr_one"]["commands"][0], "a new default could harm hidden topics"
+        assert problems(check_with("topic/*", "DESCRIBE,DESCRIBE_CONFIGS")) == ["single_replica", "min_isr_one"]

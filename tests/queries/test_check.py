@@ -155,6 +155,13 @@ def test_min_isr_is_limited_before_replicas_are_added(min_isr, is_limited):
     assert commands[:-2] == [f"CONFIG SET topic/t {MIN_ISR}=1"] * is_limited
 
 
+@pytest.mark.parametrize(("min_isr", "is_limited"), [(2, False), (3, True), (None, False)])
+def test_min_isr_is_limited_but_never_raised_before_two_replicas_move(min_isr, is_limited):
+    findings = found(cluster_with("TOPIC CREATE __consumer_offsets assignment=[[11,14]]"), min_isr=min_isr)
+    for code in "internal_topic_replicas", "single_rack":
+        assert findings[code]["commands"][:-2] == [f"CONFIG SET topic/__consumer_offsets {MIN_ISR}=2"] * is_limited
+
+
 def test_no_reassignment_is_advised_without_enough_brokers():
     finding = found(cluster_with("TOPIC CREATE t", racks="a"))["single_replica"]
     assert (finding["advice"], finding["commands"]) == ("Add brokers until there are 3, and check again.", [])

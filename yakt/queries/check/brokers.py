@@ -60,7 +60,9 @@ def _skipped_markers(facts: Facts) -> Iterator[Finding]:
         if warning := skipped_markers_warning(release):
             warnings[broker_id] = warning
     consequence = " ".join(sorted(set(warnings.values())))
-    yield from _about(list(warnings), Note.SKIPPED_MARKERS, "a release that may skip transaction markers", consequence)
+    what = "a release that may skip transaction markers"
+    advice = "If you use transactions, prefer a version without that bug."
+    yield from _about(list(warnings), Note.SKIPPED_MARKERS, what, consequence, advice)
 
 
 def _about(brokers: list[int], code: Code, what: str, consequence: str, advice: str = "") -> Iterator[Finding]:

@@ -1,6 +1,7 @@
 """The findings about topics, with commands that end them while writes go on."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION
 from yakt.metadata.entities import Entity
@@ -13,7 +14,6 @@ from yakt.queries.check.topics import Example, TopicSurvey, min_isr_in_log
 
 _Remedy = tuple[str, list[str]]
 """The advice and its commands."""
-_RATE = "at a RATE such as 50MiB"
 _TEXTS: Mapping[Code, tuple[str, str]] = {
     Risk.SINGLE_REPLICA: ("only one replica", "One failed disk loses records, and each restart is an outage."),
     Risk.INTERNAL_TOPIC_REPLICAS: (
@@ -42,13 +42,11 @@ class TopicFindings:
         """One finding for each risk that any topic has."""
         wanted = wanted_replicas(self._state)
         remedies: Mapping[Code, Callable[[Sequence[Example]], _Remedy]] = {
-            Risk.SINGLE_REPLICA: lambda topics: self._add_replicas(Risk.SINGLE_REPLICA, topics, wanted),
-            Risk.INTERNAL_TOPIC_REPLICAS: lambda topics: self._add_replicas(
-                Risk.INTERNAL_TOPIC_REPLICAS, topics, wanted
-            ),
+            Risk.SINGLE_REPLICA: partial(self._add_replicas, Risk.SINGLE_REPLICA, wanted=wanted),
+            Risk.INTERNAL_TOPIC_REPLICAS: partial(self._add_replicas, Risk.INTERNAL_TOPIC_REPLICAS, wanted=wanted),
             Risk.UNCLEAN_ELECTIONS: self._forbid_unclean_elections,
             Risk.MIN_ISR_ONE: self._raise_min_isr,
-            Risk.SINGLE_RACK: self._spread_over_racks,
+            Risk.SINGLE_RACK: partial(self._reassign, Risk.SINGLE_RACK, "Spread the replicas", "--racks"),
             Risk.NO_SPARE_REPLICA: self._get_spare_replica,
             Unchecked.MIN_ISR_UNKNOWN: lambda _: ("Check again with --min-isr N, the value in those files.", []),
             Unchecked.RACKS_UNKNOWN: lambda _: ("Set broker.rack on every broker, and start those that are down.", []),
@@ -94,15 +92,20 @@ class TopicFindings:
         if len(self._state.broker_ids()) < wanted:
             return f"Add brokers until there are {wanted}, and check again.", []
 
+        return self._reassign(risk, "Add replicas", f"--replication {wanted}", examples)
+
+    def _reassign(self, risk: Risk, action: str, goal: str, examples: Sequence[Example]) -> _Remedy:
+        advice = f"{action}, at a RATE such as 50MiB."
+
         # A leader limits min ISR to the number of replicas, including those that are being added. So a higher min ISR
-        # would take effect when the copying starts, and stop writes until it ends.
-        limited = [example for example in examples if example.min_isr is None or example.min_isr > example.factor]
-        commands = [self._set(example, MIN_INSYNC_REPLICAS, example.factor) for example in limited]
-        commands += reassign(self._facts, risk, f"--replication {wanted}", [example.topic for example in examples])
-        advice = f"Add replicas, {_RATE}."
+        # would take effect when the copying starts, and stop writes until it ends. An unknown min ISR counts as the
+        # recommended one here, because replacing it with more than 1 could raise it.
+        limited = [example for example in examples if (example.min_isr or MIN_ISR) > example.factor]
         if limited:
             advice += " A low min ISR lets writes go on meanwhile, so check again afterwards."
-        return advice, commands
+
+        commands = [self._set(example, MIN_INSYNC_REPLICAS, example.factor) for example in limited]
+        return advice, commands + reassign(self._facts, risk, goal, [example.topic for example in examples])
 
     def _get_spare_replica(self, examples: Sequence[Example]) -> _Remedy:
         # With two replicas, a lower min ISR would trade this risk for lost records.
@@ -122,10 +125,6 @@ class TopicFindings:
             examples = [example for example in examples if self._has_own(example, UNCLEAN_ELECTION)]
         commands += [self._set(example, UNCLEAN_ELECTION, "false") for example in examples]
         return "Turn them off.", commands
-
-    def _spread_over_racks(self, examples: Sequence[Example]) -> _Remedy:
-        topics = [example.topic for example in examples]
-        return f"Spread the replicas, {_RATE}.", reassign(self._facts, Risk.SINGLE_RACK, "--racks", topics)
 
     def _has_own(self, example: Example, key: str) -> bool:
         return self._state.config(TOPIC_CONFIG, example.topic, key) is not None
