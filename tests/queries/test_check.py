@@ -116,6 +116,11 @@ def test_a_replica_that_is_still_being_added_does_not_count():
     assert list(found(cluster)) == ["single_replica"]
 
 
+def test_the_min_isr_of_each_possible_leader_counts():
+    topics = "TOPIC CREATE good assignment=[[12,13,11]]", "TOPIC CREATE bad assignment=[[12,13,14]]"
+    assert found(cluster_with(*topics, f"CONFIG SET broker/14 {MIN_ISR}=1"))["min_isr_one"]["examples"] == ["bad"]
+
+
 def test_racks_count_only_if_there_are_several_and_a_missing_one_is_unknown():
     topic = "TOPIC CREATE t assignment=[[11,12,13]]"
     assert not found(cluster_with(topic, racks="aaa"))

@@ -44,6 +44,7 @@ async def test_a_damaged_log_is_not_safe_and_an_empty_one_is_refused(kafka_logs,
     assert pairs["safe"] is False
     assert segment.name in pairs["reasons"][0]
     assert (await ask(path, "HEALTH")).pairs["codes"] == ["log_damaged"]
+    assert "state_unknown" in (await ask(path, "CHECK")).pairs["unchecked"]
     segment.write_bytes(b"")
     assert await verdicts(path) == {}
 

@@ -73,6 +73,14 @@ class TopicSurvey:
         self._default_min_isr = min_isr_in_log(state, BROKER_CONFIG, "")
         self._racks = {row.id: row.rack for row in state.brokers.rows() if row.rack}
         self._has_several_racks = facts.sees_cluster and len(set(self._racks.values())) > 1
+
+        # With many brokers, few partitions have the same replicas. But only a broker's rack and min ISR matter, so one
+        # broker stands in for all that are like it, and most verdicts come from the cache.
+        first_with: dict[tuple[str | None, int | None], int] = {}
+        self._stand_ins = {
+            broker: first_with.setdefault((self._racks.get(broker), self._min_isr_of_broker(broker)), broker)
+            for broker in state.broker_ids()
+        }
         self._judge = lru_cache(_VERDICTS_MAX)(self._verdict)
 
     def work_out(self, topics: Sequence[str]) -> Iterator[None]:
@@ -99,7 +107,9 @@ class TopicSurvey:
         isr_sizes = set()
         for row in state.partitions_of(topic):
             if not row.is_deleted:
-                verdicts[self._judge(row.replicas, row.adding, row.removing, own_min_isr)] = None
+                is_moving = row.adding or row.removing
+                replicas = row.replicas if is_moving else tuple(map(self._stand_ins.get, row.replicas, row.replicas))
+                verdicts[self._judge(replicas, row.adding, row.removing, own_min_isr)] = None
                 isr_sizes.add(len(row.isr))
             yield
         if not verdicts:
