@@ -225,13 +225,19 @@ def lines_as_arguments(_node, chance):
         yield text
 
 
-def options_and_variables(_node, chance):
+def options_and_variables(node, chance):
     def planted(template):
         return [with_password(with_key(one, chance), chance) for one in template.split()]
 
     for words in map(planted, ARGUMENTS):
         run(*words)
         yield words
+    with pytest.MonkeyPatch.context() as environment:
+        environment.setenv("YAKT_PASSWORD", "right")
+        node.lines("SCRAM SET ann password=right")
+        for login in (["--user", "ann"], ["--user=ann"]):
+            run("status", *login, "qx7zjPw9")
+            yield login
     for assignments in map(planted, VARIABLES):
         with pytest.MonkeyPatch.context() as environment:
             for assignment in assignments:

@@ -17,6 +17,7 @@ from yakt.line.grammar import usage_fault
         ("CONFIG SET broker/1 ssl.key.password=horse check=perhaps", "not perhaps"),
         ("CONFIG SET broker/1 log.retention.ms=5 days", "an extra argument, days,"),
         ("SCRAM SET bob password=horse mechansim=SCRAM-SHA-512", "did-you-mean=mechanism"),
+        ('CONFIG SET broker/1 sasl.jaas.config=M required password="horse";', "text follows a closing quote"),
         ("SCRAM SET bob pasword=horse", "did-you-mean=password"),
     ],
 )

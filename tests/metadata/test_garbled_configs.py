@@ -13,6 +13,16 @@ from yakt.metadata.rows import BROKER_CONFIG
 LOCATION = "listener.name.x.ssl.keystore.location"
 PASSWORD = "listener.name.x.ssl.keystore.password"
 JAAS = "listener.name.x.oauthbearer.sasl.jaas.config"
+JOINTS = (
+    ",ssl.keystore.pasword=",
+    f",{PASSWORD}:",
+    f",{PASSWORD} ",
+    ":ssl.key.password=",
+    "ssl.key.password=",
+    ",password=",
+    ",password:",
+    ",SSL_KEYSTORE_PASSWORD=",
+)
 
 
 @pytest.fixture
@@ -44,6 +54,8 @@ def test_a_list_in_one_value_is_refused_with_the_form_that_works(cluster, separa
         f'broker/7 {JAAS}="M required password=Zq7;,{LOCATION}=/a.jks"',
         f"broker/7 {PASSWORD}= Zq7==",
         f"broker/7 {PASSWORD}Zq7==",
+        f"broker/7 {PASSWORD}=my Zq7.x=1",
+        *(f'broker/7 {LOCATION}="/a.jks{joint}Zq7"' for joint in JOINTS),
         "broker/7 log.retention.ms=5,plugin.key=Zq7",
         "client-metrics/m metrics=a,interval.ms=1000",
     ],
@@ -65,7 +77,16 @@ def test_values_with_settings_of_their_own_are_accepted(cluster, setting):
     cluster.do(parse(f"CONFIG SET {setting}").command)
 
 
-@pytest.mark.parametrize("value", ["RULE:^CN=a,OU=b$/a/", "/secret/ssl.keystore.key.pem", "${file:/a.secret:path}"])
+@pytest.mark.parametrize(
+    "value",
+    [
+        "https://a/b?api.version=2",
+        "/etc/ssl.keystore.key-1.pem",
+        "RULE:^CN=a,OU=b$/a/",
+        "/secret/ssl.keystore.key.pem",
+        "${file:/a.secret:path}",
+    ],
+)
 def test_harmless_values_are_accepted_and_shown(cluster, value):
     cluster.do(parse(f'CONFIG SET broker/7 {LOCATION}="{value}"').command)
     assert shown_value(BROKER_CONFIG, LOCATION, value) == value

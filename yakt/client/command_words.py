@@ -60,7 +60,8 @@ def _warn(text: str) -> None:
 
 def _refuse_password_after_user(words: Sequence[str], items: Sequence[str]) -> None:
     """Raise ValueError for `--user NAME PASSWORD`. A node would repeat the password as a word that it does not know."""
-    place = words.index("--user") + 2 if "--user" in words else len(words)
+    after_names = (at + (1 if "=" in word else 2) for at, word in enumerate(words) if word.split("=")[0] == "--user")
+    place = next(after_names, len(words))
     if place >= len(words) or words[place] not in items or looks_like_flag(words[place]):
         return
     suspect = words[place]

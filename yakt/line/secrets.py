@@ -17,7 +17,7 @@ from yakt.line.registry import find_similar
 from yakt.metadata.garbled_configs import is_known_key
 from yakt.metadata.redaction import is_secret
 from yakt.metadata.rows import BROKER_CONFIG
-from yakt.metadata.secret_text import PRIVATE_KEY, REDACTED, SECRET_KEY, SECRET_WORD, URL_WITH_PASSWORD
+from yakt.metadata.secret_text import JOINED_SECRET, PRIVATE_KEY, REDACTED, SECRET_KEY, SECRET_WORD, URL_WITH_PASSWORD
 
 _OPTIONS = frozenset(key for spec in COMMANDS for key in keys_of(spec)) | {"dry-run", "config", "server"}
 _LOGIN_OPTIONS = tuple(option.key for option in COMMANDS.get("SCRAM SET").options)
@@ -28,6 +28,9 @@ _SIGNS = (
     rf"(?<!\S)--?(?:{SECRET_WORD}|pass\b|pw\b)",  # the flags of other programs
     rf"(?<!\S)-(?!{_OPTIONS_WITH_P})p",  # -pPASSWORD, but not -partitions
     r"(?i:\s(?:password|auth)\s(?![a-z-]+=|--))",  # a key without its equals sign, but not a topic of that name
+    r"(?<!\S)(?:--user|-u)[ =]",  # The password may follow the name.
+    r"(?<!\S)(?:pass|pw)=",
+    JOINED_SECRET,
     URL_WITH_PASSWORD,
     PRIVATE_KEY,
 )

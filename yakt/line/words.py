@@ -126,6 +126,9 @@ def _stray(text: str, position: int) -> RefusedError:
         return syntax_error(
             position + 1, f"{character} is only allowed in quotes", hint="put the whole value in quotes"
         )
+    if character.isprintable():
+        hint = r"put the whole value in quotes, and write \" for a quote within it"
+        return syntax_error(position + 1, "text follows a closing quote or bracket", hint=hint)
     return syntax_error(
         position + 1,
         f"control character {ord(character):#04x}",

@@ -11,7 +11,7 @@ from yakt.metadata import errors
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
 from yakt.metadata.config_keys import KNOWN_KEYS
 from yakt.metadata.demotion import DEMOTED
-from yakt.metadata.secret_text import SECRET_KEY, without_secrets
+from yakt.metadata.secret_text import JOINED_SECRET, SECRET_KEY, without_secrets
 
 _LISTENER_PREFIX = re.compile(r"^listener\.name\.[^.]*\.(?:[^.]+\.(?=sasl\.|connections\.max\.reauth))?")
 _KEY_AFTER_COMMA = re.compile(r",\s*+([\w.-]++)\s*+=")
@@ -34,7 +34,7 @@ def check_separation(kind: str, given: Mapping[str, str | None]) -> None:
     for key, value in given.items():
         if value is None:
             continue
-        if "=" in value and is_known_key(kind, key):
+        if (kind == "broker" or "=" in value) and is_known_key(kind, key):
             _check_single_value(kind, key, value)
         if kind == "broker" and not is_known_key(kind, key):
             _check_unknown_key(key, value, previous, given.get(previous) or "")
@@ -52,6 +52,13 @@ def _check_single_value(kind: str, key: str, value: str) -> None:
                 f"spaces, outside of any quotes: {key[:200]}=VALUE {further[:200]}=VALUE",
             )
 
+    if kind == "broker" and not _ENDS_AS_SECRET.search(key) and re.search(JOINED_SECRET, value):
+        raise errors.invalid_config(
+            key[:200],
+            f"The value of {key[:200]} seems to contain a password, so nothing was written. Write each config as "
+            "KEY=VALUE, and separate configs with spaces, outside of any quotes",
+        )
+
 
 def _check_unknown_key(key: str, value: str, previous: str, previous_value: str) -> None:
     """A password with an equals sign, as in Base64, can turn into the name of a config, and names are always shown."""
@@ -64,7 +71,8 @@ def _check_unknown_key(key: str, value: str, previous: str, previous_value: str)
     follows_password = is_known_key("broker", previous) and (
         _ENDS_AS_SECRET.search(previous) is not None or without_secrets(previous_value) != previous_value
     )
-    if previous and (is_like_base64 or (follows_password and "." not in key)):
+    is_usual_name = "." in key and key.partition(".")[0].islower()
+    if previous and (is_like_base64 or (follows_password and not is_usual_name)):
         raise errors.invalid_config(
             previous[:200],
             f"The word after {previous[:200]} seems to be part of its value, so nothing was written. Put a value with "

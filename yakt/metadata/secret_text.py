@@ -19,12 +19,23 @@ URL_WITH_PASSWORD = r"://(?=[^\s:/@]*+:[^@]{0,1024}+@)"
 
 _OUTSIDE_PLACEHOLDER = r"(?![^{}]{0,200}\})"
 _CERTAIN_START = rf"{SECRET_KEY}(?:\s*+=|[:\s]{_OUTSIDE_PLACEHOLDER})|\.{SECRET_WORD}[\w.]{{0,50}}\s*+=|{PRIVATE_KEY}"
+JOINED_SECRET = "|".join(
+    (
+        rf"{SECRET_KEY}(?:\s*+=|[:\s]{_OUTSIDE_PLACEHOLDER})",
+        rf"[,;\s][\w.-]{{0,100}}{SECRET_WORD}\s*+=",
+        r"[,;\s]password(?::(?!//|SASL_)|\s)",  # A listener may have that name.
+    )
+)
+"""A pattern for a secret setting within the value of another."""
 _POSSIBLE_START = "|".join(
     (
         _CERTAIN_START,
-        rf"{SECRET_KEY}(?=[^.}}])",  # The equals sign is missing.
+        JOINED_SECRET,
+        # The equals sign is missing, unless a file is named after the property.
+        rf"(?<!/){SECRET_KEY}(?=[^.}}])(?![\w.-]{{0,50}}\.(?:pem|jks|p12|key)$)",
         rf"{SECRET_WORD}[\"']?\s*+=",
-        r"[a-z0-9]\.[a-z][\w-]*+\s*+=",  # A plug-in's password may have any name.
+        # A plug-in's password may have any name with a dot. The parameters of a URL are no configs.
+        r"(?<![?&\w.-])(?=[\w.-]*?\.[a-z])[\w.-]++\s*+=",
         URL_WITH_PASSWORD,
         r"https?://[\w.-]++:(?![0-9]*+(?![\w!%*+]))",  # No port follows, so the URL may be cut within its password.
     )

@@ -14,12 +14,19 @@ from yakt.metadata.secret_text import REDACTED, SECRET_KEY, SECRET_WORD, without
 from yakt.storage.properties import parse
 
 _LOGICAL_LINE = re.compile(r"[ \t\f]*[#!].*\n|(?:[^\\\n]|\\[\s\S])*+\n")
-_SETTING = re.compile(r"\s*[a-z][a-z0-9_-]*(\.[\w-]+)+\s*[=:]\s*[^=\s]")
+_SETTING = re.compile(
+    r"""\s*(
+      [a-z][a-z0-9_-]*(\.[\w-]+)+ \s*[=:]\s*[^=\s]
+    | [A-Za-z][a-z]*(\.[a-z]+)+ (\s*=(?!=) | [ \t]+[^=\s])  # Plain words may also lack the value or the equals sign.
+    | [a-z_]{1,20} \s*=\s*[^=\s]
+    )""",
+    re.VERBOSE,
+)
 _KNOWN_FAMILY = re.compile(
     r"(ssl|sasl|security|enable|oauth|https|super|allow)(\.[a-z]+)+|(listener\.name|config\.providers)\.[\w.-]+"
 )
 _RUNS_INTO_SECRET = re.compile(rf"(?>{SECRET_KEY}|\.password)[^.]")
-_NEVER_SHOWN = re.compile(rf"{SECRET_WORD}|\.(pem|certificates|chain)$")
+_NEVER_SHOWN = re.compile(rf"{SECRET_WORD}|\.(pem|certificates|chain|extensions|scope|client\.id)$")
 _NEXT_OPTION = re.compile(rf"(?s)({SECRET_WORD}|user_\w+)\s*=.*")
 _UNNAMED = "the property in line "
 
@@ -31,7 +38,7 @@ def parse_without_stray_secrets(text: str) -> dict[str, str]:
         for key, value in parse(line).items():
             if not _is_name(key, line):
                 properties[f"{_UNNAMED}{number}"] = ""
-            elif _NEVER_SHOWN.search(key):
+            elif _NEVER_SHOWN.search(key) or (key.endswith(".url") and "?" in value):  # Messages omit a URL's query.
                 properties[key] = value
             else:
                 properties[key] = without_certain_secrets(value)

@@ -1,0 +1,27 @@
+"""Only stray secrets are removed from properties."""
+
+import pytest
+
+from yakt.ops.garbled_properties import parse_without_stray_secrets
+from yakt.storage.properties import parse
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "port=9092",
+        "confluent.license=",
+        "strimzi.authorization.foo bar",
+        "Security.protocol=SSL",
+        "sasl.oauthbearer.extensions=a.secret=1",
+        "sasl.oauthbearer.token.endpoint.url=https://a/b?client.secret=1",
+        "sasl.username=${file:/etc/sasl.password:user}",
+    ],
+)
+def test_harmless_properties_stay_as_java_reads_them(line):
+    assert parse_without_stray_secrets(line) == parse(line)
+
+
+def test_the_rest_of_a_key_that_is_commented_out_is_named_by_its_line():
+    text = "a.b=1\\\r\n2\r\n#ssl.keystore.key=\\\r\n MIIEvQ \\\r\n IBADAN==\r\n"
+    assert parse_without_stray_secrets(text) == {"a.b": "12", "the property in line 4": ""}
