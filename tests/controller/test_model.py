@@ -93,6 +93,10 @@ EXAMPLES = {
         "once all ids are new",
     ),
     Loss.AFTER_DEMOTION: ("replicas=3 auto_demotion=1: stall 12, wait 44, stop 11, power_off 13", "after a demotion"),
+    Loss.AFTER_POSTPONING: (
+        "replicas=3: hang 12, stop 11, start 11, wait 72, repair 12, hang 11, wait 72, power_off 12, stop 13",
+        "a postponed preferred election",
+    ),
     Loss.AFTER_WAITING: (
         "replicas=2: stop 12, stop 11, new_id 11, write, write, power_off 11, wipe 12",
         "while a partition waits",

@@ -18,7 +18,6 @@ CLUSTER_ID = "model"
 PORT = 9092
 TICK_S = 4
 """Time passes in ticks, each with one heartbeat. A tick is under half a session, so that no heartbeat is late."""
-PREFERRED_INTERVAL_S = 20
 DEMOTION_MS = 20_000
 _ORIGIN = Origin(by="model")
 _OPTIONS = Options()
@@ -69,7 +68,7 @@ class YaktController:
         self.settings = ControllerSettings(
             node_id=1,
             cluster_id=CLUSTER_ID,
-            preferred_election_interval_s=PREFERRED_INTERVAL_S,
+            preferred_election_interval_s=world.setup.preferred_interval_s,
             demote_brokers_on=world.setup.enabled_signs,
             demotion_ms=DEMOTION_MS,
         )

@@ -17,6 +17,7 @@ class Setup(NamedTuple):
     elr: int = 0
     unclean: int = 0
     auto_demotion: int = 0
+    preferred_interval_s: int = 20
 
     @property
     def broker_ids(self):

@@ -5,7 +5,7 @@ It shares no logic with YAKt's controller. It has no signs, demotions or marks, 
 
 from msgspec.structs import replace
 
-from tests.controller.model.controller import PREFERRED_INTERVAL_S, Metadata
+from tests.controller.model.controller import Metadata
 from tests.controller.model.replica import INELIGIBLE_REPLICA
 from yakt.metadata import commands as c
 from yakt.metadata.directories import UNASSIGNED
@@ -46,7 +46,7 @@ class KafkaController:
         for _, broker_id in sorted((at, broker_id) for broker_id, at in self.heartbeat_at.items()):
             if not self._has_session(broker_id):
                 self.do(c.FenceBroker(broker_id))
-        if now - self.balanced_at >= PREFERRED_INTERVAL_S:
+        if now - self.balanced_at >= self.world.setup.preferred_interval_s:
             self.balanced_at = now
             self.do(c.ElectPreferredLeaders())
 

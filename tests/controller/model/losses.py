@@ -33,6 +33,7 @@ class Loss(Enum):
     ALL_IDS_NEW = True, "all replicas have new ids, and the last one in sync lost records"
     ALL_IDS_NEW_BESIDE_INTACT = False, "all replicas have new ids, and an intact eligible one was passed over"
     AFTER_DEMOTION = False, "a demotion had changed which replicas a later fault hit"
+    AFTER_POSTPONING = False, "a postponed periodic election had changed which replicas a later fault hit"
     AFTER_WAITING = False, "a further fault came while a replica with a new id was not elected"
 
     def __init__(self, is_shared, description):

@@ -56,8 +56,10 @@ def _reassign_unshared(losses, history, world):
 
     if any(referee.has_barred_replica for referee in world.referees):
         cause = Loss.AFTER_WAITING
-    elif _is_safe_without_demotions(history):
+    elif _is_as_safe_as_kafka(_without_demotions(history)):
         cause = Loss.AFTER_DEMOTION
+    elif _is_as_safe_as_kafka(_without_periodic_elections(_without_demotions(history))):
+        cause = Loss.AFTER_POSTPONING
     else:
         raise ViolationError("Kafka's rules avoid a loss with acks=all that they are said to share")
 
@@ -65,12 +67,20 @@ def _reassign_unshared(losses, history, world):
         losses[cause, "all"] += losses.pop((loss, "all"))
 
 
-def _is_safe_without_demotions(history):
+def _without_demotions(history):
     """A demotion's step becomes a promotion, which does nothing, so that the same records are written."""
     steps = [step._replace(name="promote") if step.name.startswith("demote") else step for step in history.steps]
-    world = World(history.setup._replace(auto_demotion=0))
-    world.run(steps)
-    return not _count_lost(world)["all"]
+    return History(history.setup._replace(auto_demotion=0), tuple(steps))
+
+
+def _without_periodic_elections(history):
+    return History(history.setup._replace(preferred_interval_s=10**6), history.steps)
+
+
+def _is_as_safe_as_kafka(history):
+    world = World(history.setup)
+    world.run(history.steps)
+    return not _count_lost(world)["all"] or lost_on_kafka(history)["all"] > 0
 
 
 def _count_lost(world):
