@@ -304,6 +304,8 @@ def _append(quorum: Quorum, effects: Effects, role: Follower, batches: Sequence[
         # With its first record, this node joins the leader's lineage.
         if log.end_offset == 0:
             first = batch.control[0] if batch.control and isinstance(batch.control[0], LeaderChange) else None
+            if not any(isinstance(record, Voters) for record in batch.control):
+                quorum.voters.forget_formatted()  # The cluster was bootstrapped as a static quorum.
             quorum.trust.join(effects, role.leader_id, quorum.linked, first, quorum.election.voted)
         # While the log has no Voters record, the current leader's LeaderChange record says who the voters are.
         if batch.control and batch.leader_epoch == quorum.epoch and isinstance(batch.control[0], LeaderChange):

@@ -89,6 +89,7 @@ def on_checked(quorum: Quorum, effects: Effects, *, is_intact: bool) -> None:
         fetch.send_request(quorum, effects, role)
         return
     if quorum.log.end_offset == 0:
+        quorum.voters.forget_formatted()
         quorum.trust.join(effects, role.leader_id, quorum.linked)
     quorum.log.restart_at(snapshot_id, size, mark)
     quorum.voters.truncate(quorum.high_watermark)

@@ -134,6 +134,14 @@ class VoterSet:
             self.history = [entry for entry in self.history if entry[0] < end_offset]
             self._update()
 
+    def forget_formatted(self) -> None:
+        """Forget the records of the 0-0 checkpoint, because this node joins a log that does not start with them.
+
+        Otherwise this node would tell the real voters that it knows them by other disks, and they would stop voting.
+        """
+        self.history = [entry for entry in self.history if entry[0] != BOOTSTRAP_OFFSET]
+        self._update()
+
     def forget_before(self, high_watermark: Offset) -> None:
         """Drop the records that a newer, committed one has replaced: no truncation can bring them back."""
         committed: dict[type[VoterRecord], tuple[Offset, VoterRecord]] = {}

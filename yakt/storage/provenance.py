@@ -56,7 +56,7 @@ def _find(directory: Path) -> Provenance:
     if lineage_id.startswith(FOUNDED):
         return Provenance.YAKT
 
-    # A cluster that YAKt bootstraps from the voters of a formatted directory has no lineage id, like one of Kafka's.
+    # A cluster that YAKt bootstraps from the voters of a formatted directory may have no lineage id, like Kafka's.
     if lineage_id == ZERO_UUID and (directory / fmt.BOOTSTRAPPED).exists():
         return Provenance.YAKT
     if _starts_with_record_of_yakt(directory, lineage_id):

@@ -556,6 +556,9 @@ def _control(
     entries = list(recovered_log.control)
     if newest is not None:
         entries += [(Offset(newest.id.offset - 1), record) for record in newest.control]
-    if not entries:
+
+    # A cluster that is bootstrapped from the 0-0 checkpoint copies its records into the first batch. A log without
+    # them belongs to a static quorum, which this directory has joined.
+    if not recovered_log.log.end_offset:
         entries = [(Offset(-1), record) for record in snapshots.bootstrap_control()]
     return tuple(sorted(entries, key=lambda entry: entry[0]))

@@ -557,10 +557,11 @@ class Trust:
         - All voters have voted for it, which shows that it has no rival. `Quorum.needs_all_votes` ensures that, unless
           `voters.is_in_log`. With an empty log, that means that the voters come from a 0-0 checkpoint: the snapshot at
           offset 0 and epoch 0 that formatting a directory can write. A majority is then enough to elect a leader.
+          An only voter has all votes in any case, and needs the id to recognize a mistake (`on_stranger_met`).
         - All voters can store the id. A voter shows that by a hello with a PeerState, which earlier releases lack.
         """
         if not self.log.end_offset:
-            have_all_voted = not self.voters.is_in_log
+            have_all_voted = not self.voters.is_in_log or not self.voters.others
             can_all_store_id = all(map(self._hello_of, self.voters.others))
             can_name = have_all_voted and can_all_store_id
             self._enter_lineage(effects, _lineage_founded_by(self.me) if can_name else ZERO_UUID, self.voters.ids)
