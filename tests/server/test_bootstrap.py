@@ -83,7 +83,7 @@ def test_formatted_users_do_not_lock_the_first_user_out(tmp_path):
 async def test_a_node_names_the_levels_that_the_first_leader_did_not_write(autojump_clock, tmp_path, release, missing):
     async with running_server(release=parse_release("4.1")) as server:
         with capture_logs() as lines:
-            await report_unused(at_release(config_for(tmp_path), release), server.service)
+            await report_unused(at_release(config_for(tmp_path), release), server.service, is_first_start=True)
     assert [line["missing"] for line in lines] == missing
 
 

@@ -57,13 +57,12 @@ def first_records(config: Config) -> list[Record]:
     return records
 
 
-async def report_unused(config: Config, service: NodeService) -> None:
+async def report_unused(config: Config, service: NodeService, *, is_first_start: bool) -> None:
     """Warn once if the cluster lacks levels or users that this node would have given it.
 
     Either another node with other settings was the first leader, or the cluster is older than these settings.
     """
     # The files of the format command stay in the directory for good, but matter only at its first start.
-    is_first_start = not service.node.store.recovered.end_offset
     wanted = read_bootstrap(config) if is_first_start else plan_bootstrap(controller_settings(config))
     if wanted.levels == {METADATA_VERSION: METADATA_LEVEL} and not wanted.credentials:
         return

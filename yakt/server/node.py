@@ -143,6 +143,7 @@ async def _serve(
     driver = local.driver
     clients = client_listeners(node.config)
     nursery.start_soon(environment.flusher.run)
+    has_empty_log = driver.core.log_end_offset == 0
     driver.start()
     start_links(nursery, environment.links, listeners.peer, local)
     start_supervised(nursery, "free space", watch_room, node.config.node.data, driver)
@@ -159,7 +160,8 @@ async def _serve(
     log_elections(driver)
     start_supervised(nursery, "leader log", LeaderLog(driver, local.explainer).run)
     start_supervised(nursery, "first password", set_first_password, node.config, service)
-    start_supervised(nursery, "bootstrap settings", report_unused, node.config, service)
+    report = partial(report_unused, is_first_start=has_empty_log)
+    start_supervised(nursery, "bootstrap settings", report, node.config, service)
     done = start_listeners(node, clients, listeners.clients, nursery)
     memory.begin_serving()
     _announce(node.config, listeners.clients)
