@@ -24,7 +24,7 @@ PARTS = {
     "degraded": ("tests/bench/",),
     "migrations": (
         "tests/ops/setup/",
-        *_real("check follow from_kafka kraft_version migration moves shared_directory voters"),
+        *_real("check follow formatted from_kafka kraft_version migration moves same_answers shared_directory voters"),
     ),
     "restores": _real("backups restored_controllers restores way_back"),
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),

@@ -81,8 +81,10 @@ FEATURES = (("metadata.version", 1, 33), ("kraft.version", 0, 1), ("group.versio
 
 
 @asynccontextmanager
-async def running_twins(tools: Tools, directory: Path, *, has_tiered_storage: bool = False) -> AsyncIterator[Twins]:
-    """Start both controllers, with the brokers `BROKERS`."""
+async def running_twins(
+    tools: Tools, directory: Path, *, has_tiered_storage: bool = False, properties=(), **settings
+) -> AsyncIterator[Twins]:
+    """Start both controllers, with the brokers `BROKERS`. Kafka gets the `properties`, and YAKt the `settings`."""
     listener = dev_configs(directory, nodes=1, base_port=0)[0].kafka
     assert listener is not None
     port = listener.listen.port
@@ -92,6 +94,7 @@ async def running_twins(tools: Tools, directory: Path, *, has_tiered_storage: bo
         more={
             "broker.session.timeout.ms": str(SESSION_MS),
             "remote.log.storage.system.enable": str(has_tiered_storage).lower(),
+            **dict(properties),
         },
     )  # fmt: skip
     controller.format(tools, CLUSTER_ID, *AT_3_9)
@@ -100,6 +103,7 @@ async def running_twins(tools: Tools, directory: Path, *, has_tiered_storage: bo
         running_server(
             broker_session_timeout_ms=SESSION_MS,
             tiered_storage=has_tiered_storage,
+            **settings,
         ) as server,
     ):
         controller.start(nursery)

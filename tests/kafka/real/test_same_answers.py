@@ -15,8 +15,10 @@ import pytest
 from tests.kafka.lab.random_operations import unclean_elections_as_in_kafka
 from tests.kafka.lab.releases import NEWEST
 from tests.kafka.lab.tools import Tools
-from tests.kafka.lab.twins import BROKERS, Twins, running_twins
+from tests.kafka.lab.twins import BROKERS, CONTROLLER_ID, Twins, running_twins
+from tests.support.polling import until
 from yakt.ids import ZERO_UUID, Uuid
+from yakt.image.effective_configs import ConfigSource
 from yakt.image.image import MetadataImage
 from yakt.kafka import apis
 from yakt.kafka.apis import Api
@@ -51,6 +53,48 @@ async def test_kafkas_controller_gives_the_same_answers(kafka_tools: Callable[[s
         theirs, ours = load_image(twins.data), twins.server.service.image
         assert _configs(ours) == _configs(theirs)
         assert _partitions(ours) == _partitions(theirs)
+
+
+@pytest.mark.before_release
+async def test_kafkas_controller_reports_the_same_defaults(kafka_tools, tmp_path):
+    of_brokers = {"log.retention.hours": "720", "log.retention.bytes": "5000000", "log.cleanup.policy": "compact"}
+    properties = of_brokers | {
+        "min.insync.replicas": "2",
+        "unclean.leader.election.enable": "true",
+        "num.partitions": "6",
+    }
+    settings = {"min_insync_replicas": 2, "unclean_leader_election": True, "default_partitions": 6}
+    dynamic = {"log.retention.bytes": "7000000", "message.max.bytes": "5000"}
+
+    def values(result):
+        return {config.name: (config.value, config.config_source) for config in result.configs}
+
+    async def describe(client, resource_type, name):
+        request = config_wire.DescribeConfigsRequest((config_wire.DescribeConfigsResource(resource_type, str(name)),))
+        return values((await client.ask(apis.DESCRIBE_CONFIGS, 4, request)).results[0])
+
+    async with running_twins(
+        kafka_tools(NEWEST), tmp_path, properties=properties, broker_properties=of_brokers, **settings
+    ) as twins:
+        changes = tuple(config_wire.AlterConfig(*pair) for pair in dynamic.items())
+        resource = config_wire.AlterConfigsResource(BROKER_CONFIG, "", changes)
+        await twins.ask(apis.ALTER_CONFIGS, 2, config_wire.AlterConfigsRequest((resource,)))
+        await until(lambda: describe(twins.kafka, BROKER_CONFIG, ""))
+
+        theirs, ours = await twins.ask(
+            apis.CREATE_TOPICS, 7, wire.CreateTopicsRequest((wire.CreatableTopic("t", 1, 3),))
+        )
+        assert values(ours.topics[0]) == values(theirs.topics[0])
+
+        of_topic = await until(lambda: describe(twins.kafka, TOPIC_CONFIG, "t"))
+        theirs = await describe(twins.kafka, BROKER_CONFIG, CONTROLLER_ID)
+        ours = await describe(twins.yakt, BROKER_CONFIG, twins.server.node.id)
+        assert ours == {name: theirs[name] for name in (*properties, *dynamic, "broker.session.timeout.ms")}
+
+        # Only in DescribeConfigs, Kafka calls a retention from its file a default if that is given in hours.
+        assert of_topic["retention.ms"] == ("2592000000", ConfigSource.DEFAULT)
+        of_topic["retention.ms"] = ("2592000000", ConfigSource.STATIC)
+        assert await describe(twins.yakt, TOPIC_CONFIG, "t") == of_topic
 
 
 def _configs(image: MetadataImage) -> dict[str, dict[str, str]]:
