@@ -210,7 +210,7 @@ def test_bad_input_is_refused_in_one_line_before_anything_is_written(arguments, 
         ("cluster --add-clients shop,admin", "permissions of that login"),
         ("cluster --add-clients prometheus", "permissions of that login"),
         ("cluster --add-clients broker99", "reserved"),
-        ("cluster --add-clients ../shop", "use letters"),
+        ("cluster --add-clients ../shop", 'yakt init: "../shop" cannot be a user'),
     ],
 )
 def test_a_refused_command_leaves_an_existing_cluster_as_it_is(cluster, words, said, capsys):
@@ -240,6 +240,12 @@ def test_an_addition_names_the_file_that_it_cannot_use(cluster, name, text, caps
         (cluster / "admin" / name).write_text(text)
     assert main(["init", "cluster", "--add-clients=shop"]) == 1
     assert f"cluster/admin/{name}" in capsys.readouterr().err
+
+
+def test_an_addition_names_a_key_that_does_not_fit_the_ca(cluster, capsys):
+    shutil.copy(cluster / "admin/admin.key", cluster / "admin/ca.key")
+    assert main(["init", "cluster", "--add-clients=shop"]) == 1
+    assert "cluster/admin/ca.key: is not the key" in capsys.readouterr().err
 
 
 def test_a_full_disk_leaves_nothing_and_a_crash_would_leave_no_half_cluster(monkeypatch, capsys):

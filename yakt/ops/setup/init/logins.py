@@ -13,6 +13,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from yakt.errors import ConfigError
 from yakt.ops.setup import certs
 from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, Layout, Server, refusal
 
@@ -47,7 +48,12 @@ def further_certificates(layout: Layout, brokers: Sequence[Server], clients: Seq
             if not original.is_file():
                 raise refusal(f"{original} is missing, but is needed to sign the certificates: put it back")
             (scratch / file).symlink_to(original)
-        files = _add_key_stores(scratch, brokers, clients)
+        try:
+            files = _add_key_stores(scratch, brokers, clients)
+        except ConfigError as exc:
+            # The user knows neither the scratch directory, nor that `yakt certs` does this work.
+            problem = exc.problems[0].removeprefix("yakt certs: ")
+            raise refusal(problem.replace(name, str(layout.directory / ADMIN_DIRECTORY))) from None
     del files[CA_KEY_FILE]
     return files
 
