@@ -25,3 +25,7 @@ def test_harmless_properties_stay_as_java_reads_them(line):
 def test_the_rest_of_a_key_that_is_commented_out_is_named_by_its_line():
     text = "a.b=1\\\r\n2\r\n#ssl.keystore.key=\\\r\n MIIEvQ \\\r\n IBADAN==\r\n"
     assert parse_without_stray_secrets(text) == {"a.b": "12", "the property in line 4": ""}
+
+
+def test_the_name_of_a_plug_ins_secret_that_runs_into_its_value_is_named_by_its_line():
+    assert parse_without_stray_secrets("rsm.config.secret.keyS3CRET=x") == {"the property in line 1": ""}

@@ -14,46 +14,56 @@ SECRET_KEY = (
     r"|(?:client|encoder|encoder\.old)\.secret|private\.key\.passphrase|token\.(?:secret|master)\.key)"
 )
 """A pattern for the end of each secret property's name, in Kafka and in librdkafka."""
-PRIVATE_KEY = r"PRIVATE\W{0,4}KEY-+"
+PRIVATE_KEY = r"PRIVATE[^A-Za-z0-9_]{0,4}KEY-+"
+"""The space may be any other one, even a no-break space that was decoded as two characters."""
 URL_WITH_PASSWORD = r"://(?=[^\s:/@]*+:[^@]{0,1024}+@)"
 
 _OUTSIDE_PLACEHOLDER = r"(?![^{}]{0,200}\})"
-_CERTAIN_START = rf"{SECRET_KEY}(?:\s*+=|[:\s]{_OUTSIDE_PLACEHOLDER})|\.{SECRET_WORD}[\w.]{{0,50}}\s*+=|{PRIVATE_KEY}"
+_CERTAIN_STARTS = (
+    rf"{SECRET_KEY}(?:\s*+=|[:\s]{_OUTSIDE_PLACEHOLDER})",
+    rf"\.{SECRET_WORD}(?:\.[a-z]++){{0,5}}\s*+=",
+    # The name has run into its value, so the equals sign is a part of the secret.
+    rf"\.{SECRET_WORD}(?!(?:\.[a-z]++){{0,5}}\s*+=)(?=[\w.]{{1,50}}\s*+=)",
+    PRIVATE_KEY,
+)
 JOINED_SECRET = "|".join(
     (
         rf"{SECRET_KEY}(?:\s*+=|[:\s]{_OUTSIDE_PLACEHOLDER})",
         rf"[,;\s][\w.-]{{0,100}}{SECRET_WORD}\s*+=",
+        rf"[,;\s][\w.-]{{0,100}}{SECRET_KEY}(?=[^.=:\s])",  # The equals sign is missing.
         r"[,;\s]password(?::(?!//|SASL_)|\s)",  # A listener may have that name.
     )
 )
 """A pattern for a secret setting within the value of another."""
-_POSSIBLE_START = "|".join(
-    (
-        _CERTAIN_START,
-        JOINED_SECRET,
-        # The equals sign is missing, unless a file is named after the property.
-        rf"(?<!/){SECRET_KEY}(?=[^.}}])(?![\w.-]{{0,50}}\.(?:pem|jks|p12|key)$)",
-        rf"{SECRET_WORD}[\"']?\s*+=",
-        # A plug-in's password may have any name with a dot. The parameters of a URL are no configs.
-        r"(?<![?&\w.-])(?=[\w.-]*?\.[a-z])[\w.-]++\s*+=",
-        URL_WITH_PASSWORD,
-        r"https?://[\w.-]++:(?![0-9]*+(?![\w!%*+]))",  # No port follows, so the URL may be cut within its password.
-    )
+_POSSIBLE_STARTS = (
+    *_CERTAIN_STARTS,
+    JOINED_SECRET,
+    # The equals sign is missing, unless a file is named after the property.
+    rf"(?<!/){SECRET_KEY}(?=[^.=}}])(?![\w.-]{{0,50}}\.(?:pem|jks|p12|key)$)",
+    rf"{SECRET_WORD}[\"']?\s*+=",
+    # A plug-in's password may have any name with a dot. The parameters of a URL are no configs.
+    r"(?<![?&\w.-])(?=[\w.-]*?\.[a-z])[\w.-]++\s*+=",
+    URL_WITH_PASSWORD,
+    r"https?://[\w.-]++:(?![0-9]*+(?![\w!%*+]))",  # No port follows, so the URL may be cut within its password.
 )
 
 
 def without_secrets(text: str) -> str:
     """The text for showing: it ends with `REDACTED` where a secret may start."""
-    return _redacted_after(_POSSIBLE_START, text)
+    return _redacted_after(_POSSIBLE_STARTS, text)
 
 
 def without_certain_secrets(text: str) -> str:
     """Like `without_secrets`, but only for private keys and properties with secret names. No working path, address or
     name has those, so the result can be used in place of the text.
     """
-    return _redacted_after(_CERTAIN_START, text)
+    return _redacted_after(_CERTAIN_STARTS, text)
 
 
-def _redacted_after(pattern: str, text: str) -> str:
-    found = re.search(pattern, text)
-    return text if found is None else text[: found.end()] + REDACTED
+def _redacted_after(patterns: tuple[str, ...], text: str) -> str:
+    if text.isalnum():
+        return text  # Most values are a number or a word, and every pattern needs some punctuation.
+
+    # The match that ends first decides. One that merely starts first could reach into the secret.
+    ends = [found.end() for pattern in patterns if (found := re.search(pattern, text))]
+    return text[: min(ends)] + REDACTED if ends else text

@@ -26,6 +26,7 @@ _KNOWN_FAMILY = re.compile(
     r"(ssl|sasl|security|enable|oauth|https|super|allow)(\.[a-z]+)+|(listener\.name|config\.providers)\.[\w.-]+"
 )
 _RUNS_INTO_SECRET = re.compile(rf"(?>{SECRET_KEY}|\.password)[^.]")
+_PLUG_IN_RUNS_INTO_SECRET = re.compile(rf"{SECRET_WORD}[a-z._-]*[A-Z0-9][^.]*$")
 _NEVER_SHOWN = re.compile(rf"{SECRET_WORD}|\.(pem|certificates|chain|extensions|scope|client\.id)$")
 _NEXT_OPTION = re.compile(rf"(?s)({SECRET_WORD}|user_\w+)\s*=.*")
 _UNNAMED = "the property in line "
@@ -77,5 +78,7 @@ def _is_name(key: str, line: str) -> bool:
         return True
     if _RUNS_INTO_SECRET.search(key):
         return False
+    if _KNOWN_FAMILY.fullmatch(key):
+        return True
     # A plug-in's property may have any name, but Base64 has no dots, and a password on its own has no value.
-    return bool(_KNOWN_FAMILY.fullmatch(key) or _SETTING.match(line))
+    return bool(_SETTING.match(line)) and not _PLUG_IN_RUNS_INTO_SECRET.search(key)
