@@ -42,7 +42,11 @@ class Checks:
         view = self._view
         image = view.present.image
         kafka_brokers = [row for row in image.brokers.rows() if not is_simulated(row, view.settings)]
-        configured_min_isr = view.settings.min_insync_replicas if view.knows_min_isr() else None
+
+        # A node's min_insync_replicas should repeat the value in the brokers' files, but does not change it. A user who
+        # has only copied the recommended setting still has min ISR 1, so the check must not rely on it.
+        is_min_isr_known = view.is_min_isr_given if kafka_brokers else view.knows_min_isr()
+        configured_min_isr = view.settings.min_insync_replicas if is_min_isr_known else None
         return Facts(
             offset=view.present.end_offset,
             brokers={row.id: BrokerFacts(features=row.features) for row in kafka_brokers},
