@@ -94,6 +94,8 @@ def run(arguments: argparse.Namespace) -> int:
             else:
                 print(f"{directory / name}.key: not renewed, because {_why_not_renewed(directory, name)}")
         print("Copy each certificate to its machine; a running node reloads it at once, without a restart.")
+        if any(re.fullmatch(r"broker[0-9]+", name) for name in renewed):
+            print("Brokers and applications do not reload theirs: restart them, the brokers one at a time.")
         return 0
     nodes, brokers = _parse_servers("node", arguments.nodes), _parse_servers("broker", arguments.broker)
     if not nodes and not brokers and not arguments.user:

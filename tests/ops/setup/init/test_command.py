@@ -304,8 +304,9 @@ def test_only_the_risks_of_this_cluster_are_warned_of(arguments, warning, capsys
     assert " ".join(printed.out.splitlines()[-2:]) == recommended.DEMOTION_COST
 
 
-def test_a_renewed_certificate_can_replace_the_installed_one(cluster):
+def test_a_renewed_certificate_can_replace_the_installed_one(cluster, capsys):
     assert main(["certs", "renew", "cluster/admin"]) == 0
+    assert "Brokers and applications do not reload theirs: restart them" in capsys.readouterr().out
     check_files(cluster / "admin/node1.pem", cluster / "n1/node1.key", cluster / "n1/ca.pem")
     store = cluster / "admin/broker11.pem"
     assert store.read_text() != (cluster / "n1/broker11.pem").read_text()
