@@ -50,7 +50,7 @@ async def test_each_node_is_judged_by_its_own_file_and_the_advice_ends_its_findi
     two_voters = attrs.evolve(first.cluster, voters=first.cluster.voters[:2])
     exposed = attrs.evolve(third.line, listen=third.line.listen._replace(host="0.0.0.0"))
     before = [
-        attrs.evolve(first, cluster=two_voters, http=None),
+        attrs.evolve(first, cluster=two_voters, http=None, access=AccessConfig(super_users=("User:ANONYMOUS",))),
         attrs.evolve(second, cluster=two_voters, http=None, access=AccessConfig(allow_without_acl=True)),
         attrs.evolve(third, cluster=two_voters, line=exposed),
     ]
@@ -74,6 +74,7 @@ async def test_each_node_is_judged_by_its_own_file_and_the_advice_ends_its_findi
             "ports_without_login": [3],
             "ports_without_tls": [3],
             "acls_not_enforced": [1, 2, 3],
+            "anonymous_super_user": [1],
             "allowed_without_acl": [2],
             "few_voters": [1, 2],
             "default_replication": [1, 2, 3],

@@ -26,6 +26,7 @@ GOOD_NODE = NodeProfile(
     ports_without_tls=(),
     ports_without_login=(),
     requires_login=True,
+    has_anonymous_super_user=False,
     allows_without_acl=False,
     has_metrics=True,
     default_replication=3,

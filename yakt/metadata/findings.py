@@ -22,6 +22,7 @@ class Risk(StrEnum):
     PORTS_WITHOUT_TLS = auto()
     BROKERS_WITHOUT_TLS = auto()
     ACLS_NOT_ENFORCED = auto()
+    ANONYMOUS_SUPER_USER = auto()
     ALLOWED_WITHOUT_ACL = auto()
     FEW_VOTERS = auto()
     SINGLE_RACK = auto()
@@ -84,6 +85,7 @@ class NodeProfile(msgspec.Struct, frozen=True, kw_only=True):
     ports_without_tls: tuple[str, ...]
     ports_without_login: tuple[str, ...]
     requires_login: bool
+    has_anonymous_super_user: bool
     allows_without_acl: bool
     has_metrics: bool
     default_replication: int

@@ -19,6 +19,7 @@ def encode_profile(config: Config) -> str:
         ports_without_tls=ports_without_tls(config),
         ports_without_login=ports_without_login(config),
         requires_login=config.access.required,
+        has_anonymous_super_user="User:ANONYMOUS" in config.super_users,
         allows_without_acl=config.access.allow_without_acl,
         has_metrics=config.http is not None,
         default_replication=controller.default_replication,

@@ -79,6 +79,14 @@ def _access(nodes: Mapping[int, NodeProfile]) -> Iterator[Finding]:
         "Any client there can delete topics, and without super_users so can any client of a broker.",
         require_logins,
     )
+    # Even a node that requires logins accepts this principal in the requests that brokers forward.
+    yield from _about(
+        [node for node, profile in nodes.items() if profile.has_anonymous_super_user],
+        Risk.ANONYMOUS_SUPER_USER,
+        "User:ANONYMOUS as a super user",
+        "Any client that a broker accepts without a login can delete topics and change ACLs.",
+        f"First give such clients logins and ACLs. Then remove that user from super_users, {_RESTART}.",
+    )
     yield from _about(
         [node for node, profile in nodes.items() if profile.allows_without_acl],
         Risk.ALLOWED_WITHOUT_ACL,
