@@ -10,6 +10,7 @@ from yakt.image.lookups import find_broker, find_partition
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.answers import Pairs
+from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.commands import AlterIsr, AlterPartitions, AssignDirectories, ElectLeader, IsrChange
 from yakt.metadata.directories import LOST
 from yakt.metadata.records import NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record
@@ -110,7 +111,10 @@ def _leader_knows_min_isr(state: State, row: PartitionRow, context: DecisionCont
     """Whether the leader's last heartbeat proves that it has applied the topic's min ISR; see `min_isr_changes`."""
     leader = find_broker(state, row.leader)
     session = context.sessions.get(leader.id, leader.epoch)
-    return session is not None and session.applied_offset >= context.min_isr_changes.last_offset(row.topic)
+    if session is None or session.applied_offset < 0:
+        # This controller has had no heartbeat yet. That of a broker which was registered by hand can be hours away.
+        return not is_kafka_broker(leader, context.settings.cluster_id)
+    return session.applied_offset >= context.min_isr_changes.last_offset(row.topic)
 
 
 def _moves_leader(record: PartitionChangeRecord, broker_id: int) -> bool:
