@@ -66,6 +66,7 @@ SUPERVISED = {
     "figures": [(FigureHistory, "run")],
     "leader log": [(LeaderLog, "run")],
     "first password": [(node, "set_first_password")],
+    "bootstrap settings": [(node, "report_unused")],
     "service manager": [(service_manager, "report")],
     "fetch timeouts": [(Observers, "_release_in_time")],
     "shared responses": [(Observers, "_drop_unused")],

@@ -29,5 +29,6 @@ Clients:
     `quotas`, `producers`: client quotas and producer ids.
 
 The cluster:
+    `bootstrap`: the first records of a new cluster.
     `features`, `voters`, `controllers`: feature levels, the set of voters, and Kafka's controllers as observers.
 """

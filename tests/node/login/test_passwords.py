@@ -8,10 +8,10 @@ import pytest
 import trio
 import trio.testing
 
-from yakt.controller.scram import stored_key_of
 from yakt.errors import RefusedError
 from yakt.logger import logger
 from yakt.metadata.records import UserScramCredentialRecord
+from yakt.metadata.scram import stored_key_of
 from yakt.node.login.passwords import DELAY_MAX_S, DELAY_MIN_S, HOST_CHECKS_MAX, Passwords
 
 HASH_S = 0.01
