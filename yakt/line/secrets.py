@@ -4,6 +4,8 @@ A garbled command has no reliable structure, so everything after the first sign 
 the words that YAKt itself defines. A refused command is read a second time as its *decoy*, in which the doubtful
 characters are exchanged. The error keeps only the words that both readings have produced. Those do not come from the
 secret, so a new message needs no care of its own, even if it shortens or escapes what it quotes.
+
+Every short command imports this module, so its patterns are compiled only at their first use.
 """
 
 import re
@@ -34,17 +36,17 @@ _SIGNS = (
     URL_WITH_PASSWORD,
     PRIVATE_KEY,
 )
-_SIGN = re.compile("|".join(_SIGNS))
-_HEAD = re.compile(r"\s*+(?:@\S+\s+)?\W*+(?:yakt\s+)?(?P<noun>[A-Za-z]*)(?:\s+(?P<verb>[a-z]+|[A-Z]+)(?!\S))?")
-_LIKE_PASSWORD = re.compile(r"\s*(?=[^\s@]\S{7})(?=\S*(?:[0-9]|[a-z][A-Z]))")
-_OF_BROKERS = re.compile(r"broker/|^\s*(@\S+\s+)?config\s+\S+\s+(?!\s|(topic|group|client-metrics)/)", re.IGNORECASE)
+_SIGN = "|".join(_SIGNS)
+_HEAD = r"\s*+(?:@\S+\s+)?\W*+(?:yakt\s+)?(?P<noun>[A-Za-z]*)(?:\s+(?P<verb>[a-z]+|[A-Z]+)(?!\S))?"
+_LIKE_PASSWORD = r"\s*(?=[^\s@]\S{7})(?=\S*(?:[0-9]|[a-z][A-Z]))"
+_OF_BROKERS = r"(?i)broker/|^\s*(@\S+\s+)?config\s+\S+\s+(?!\s|(topic|group|client-metrics)/)"
 """A command about brokers, or about the configs of something whose name is mistyped."""
-_CONFIG_NAME = re.compile(r"""(?<![\w./=-])[a-z][\w-]*+(?:\.[\w.-]++|(?="?\s*+=))""")
-_JOINED = re.compile(r"(?<!--config)=[^\s=]++=")
-_PIECE = re.compile(r"\\[a-z]|(?P<name>[\w.-]++)(?P<value>=[\w.-]*+(?!\S))?|\S")
+_CONFIG_NAME = r"""(?<![\w./=-])[a-z][\w-]*+(?:\.[\w.-]++|(?="?\s*+=))"""
+_JOINED = r"(?<!--config)=[^\s=]++="
+_PIECE = r"\\[a-z]|(?P<name>[\w.-]++)(?P<value>=[\w.-]*+(?!\S))?|\S"
 _PIECES_MAX = 1000
-_OTHER_LETTER = re.compile(r"[^\W\x00-\x7f]")
-_FLAG = re.compile(r"--[a-z][a-z-]*|-[a-z]")
+_OTHER_LETTER = r"[^\W\x00-\x7f]"
+_FLAG = r"--[a-z][a-z-]*|-[a-z]"
 _PAIRS = string.ascii_letters + string.digits + "!?$%&*+~^|()<>;`"
 _EXCHANGED = {ord(character): _PAIRS[place ^ 1] for place, character in enumerate(_PAIRS)}
 """Neighbours change places, so a decoy has the same syntax: even a hexadecimal digit remains one."""
@@ -56,18 +58,19 @@ def decoy_of(line: str) -> str:
     start = min((one for one in starts if one is not None), default=len(line))
 
     # A node parses lines before any login, so the slow part of this work has a bound.
-    end = max((piece.end() for piece in islice(_PIECE.finditer(line, start), _PIECES_MAX)), default=start)
-    return line[:start] + _PIECE.sub(_exchanged_piece, line[start:end]) + _exchanged(line[end:])
+    pieces = islice(re.compile(_PIECE).finditer(line, start), _PIECES_MAX)
+    end = max((piece.end() for piece in pieces), default=start)
+    return line[:start] + re.sub(_PIECE, _exchanged_piece, line[start:end]) + _exchanged(line[end:])
 
 
 def _after_sign(line: str) -> int | None:
-    found = _LIKE_PASSWORD.match(line) or _SIGN.search(line)  # A password or a key may be pasted as a command.
+    found = re.match(_LIKE_PASSWORD, line) or re.search(_SIGN, line)  # A password or a key may be pasted as a command.
     return None if found is None else found.end()
 
 
 def _after_login_command(line: str) -> int | None:
     """Any argument of these commands may be the password, because people leave out its key, or change the order."""
-    head = _HEAD.match(line)
+    head = re.match(_HEAD, line)
     assert head is not None  # All its parts are optional.
     noun = find_similar(head["noun"].lower(), ("auth", "authenticate", "login", "scram"))
     if noun is None:
@@ -76,8 +79,8 @@ def _after_login_command(line: str) -> int | None:
 
 
 def _after_secret_config(line: str) -> int | None:
-    if _OF_BROKERS.search(line):
-        for name in _CONFIG_NAME.finditer(line):
+    if re.search(_OF_BROKERS, line):
+        for name in re.finditer(_CONFIG_NAME, line):
             if name[0] not in _OPTIONS and is_secret(BROKER_CONFIG, name[0]):
                 return name.end() if name[0].islower() else name.start()  # The equals sign may be missing.
     return None
@@ -85,7 +88,7 @@ def _after_secret_config(line: str) -> int | None:
 
 def _after_joined_config(line: str) -> int | None:
     """A second equals sign in one word may be that of a plug-in's password."""
-    found = _OF_BROKERS.search(line) and _JOINED.search(line)
+    found = re.search(_OF_BROKERS, line) and re.search(_JOINED, line)
     return found.end() if found else None
 
 
@@ -100,13 +103,13 @@ def _exchanged_piece(piece: re.Match[str]) -> str:
     is_misspelled_option = is_key and find_similar(name, _LOGIN_OPTIONS) is not None
     if is_option and not re.search(SECRET_WORD, name):
         return piece[0]
-    if is_option or is_misspelled_option or _FLAG.fullmatch(name) or is_known_key("broker", name):
+    if is_option or is_misspelled_option or re.fullmatch(_FLAG, name) or is_known_key("broker", name):
         return name + _exchanged(piece["value"] or "")
     return _exchanged(piece[0])
 
 
 def _exchanged(text: str) -> str:
-    return _OTHER_LETTER.sub("\ufffd", text).translate(_EXCHANGED)
+    return re.sub(_OTHER_LETTER, "\ufffd", text).translate(_EXCHANGED)
 
 
 def shared_words(message: str, for_decoy: str) -> str:

@@ -2,6 +2,8 @@
 
 `kafka-configs.sh` takes a list with commas, so its users write `a=1,b=2`, which is one value in a line. No message
 here repeats a value.
+
+Every short command imports this module, so its patterns are compiled only at their first use.
 """
 
 import re
@@ -13,18 +15,18 @@ from yakt.metadata.config_keys import KNOWN_KEYS
 from yakt.metadata.demotion import DEMOTED
 from yakt.metadata.secret_text import JOINED_SECRET, SECRET_KEY, without_secrets
 
-_LISTENER_PREFIX = re.compile(r"^listener\.name\.[^.]*\.(?:[^.]+\.(?=sasl\.|connections\.max\.reauth))?")
-_KEY_AFTER_COMMA = re.compile(r",\s*+([\w.-]++)\s*+=")
-_KEY_AFTER_SEPARATOR = re.compile(r"[,;&\s]([\w.-]++)\s*+=")
-_ENDS_AS_SECRET = re.compile(rf"{SECRET_KEY}\Z")
-_RUNS_INTO_SECRET = re.compile(rf"({SECRET_KEY})[^.]")
+_LISTENER_PREFIX = r"^listener\.name\.[^.]*\.(?:[^.]+\.(?=sasl\.|connections\.max\.reauth))?"
+_KEY_AFTER_COMMA = r",\s*+([\w.-]++)\s*+="
+_KEY_AFTER_SEPARATOR = r"[,;&\s]([\w.-]++)\s*+="
+_ENDS_AS_SECRET = rf"{SECRET_KEY}\Z"
+_RUNS_INTO_SECRET = rf"({SECRET_KEY})[^.]"
 
 
 def is_known_key(kind: str, key: str) -> bool:
     """Whether Kafka or YAKt defines this config for this kind of resource."""
     if kind in KNOWN_KEYS:
         return key in KNOWN_KEYS[kind]
-    name = _LISTENER_PREFIX.sub("", key)
+    name = re.sub(_LISTENER_PREFIX, "", key)
     return name in DYNAMIC_KEYS or name in STATIC_KEYS or name == DEMOTED
 
 
@@ -44,7 +46,7 @@ def check_separation(kind: str, given: Mapping[str, str | None]) -> None:
 def _check_single_value(kind: str, key: str, value: str) -> None:
     # Spaces separate the options of a login module, and those for OAuth have the names of Kafka's TLS configs.
     pattern = _KEY_AFTER_COMMA if key.endswith("sasl.jaas.config") else _KEY_AFTER_SEPARATOR
-    for further in pattern.findall(value):
+    for further in re.findall(pattern, value):
         if is_known_key(kind, further):
             raise errors.invalid_config(
                 key[:200],
@@ -52,7 +54,7 @@ def _check_single_value(kind: str, key: str, value: str) -> None:
                 f"spaces, outside of any quotes: {key[:200]}=VALUE {further[:200]}=VALUE",
             )
 
-    if kind == "broker" and not _ENDS_AS_SECRET.search(key) and re.search(JOINED_SECRET, value):
+    if kind == "broker" and not re.search(_ENDS_AS_SECRET, key) and re.search(JOINED_SECRET, value):
         raise errors.invalid_config(
             key[:200],
             f"The value of {key[:200]} seems to contain a password, so nothing was written. Write each config as "
@@ -62,14 +64,14 @@ def _check_single_value(kind: str, key: str, value: str) -> None:
 
 def _check_unknown_key(key: str, value: str, previous: str, previous_value: str) -> None:
     """A password with an equals sign, as in Base64, can turn into the name of a config, and names are always shown."""
-    if found := _RUNS_INTO_SECRET.search(key):
+    if found := re.search(_RUNS_INTO_SECRET, key):
         why = f"The name {found[1]} seems to run into its value, so nothing was written. Put = between them"
         raise errors.invalid_config(found[1], why)
 
     is_word_with_digits = "." not in key and any(map(str.isdigit, key))
     is_like_base64 = not key.islower() and (value in ("", "=") or is_word_with_digits)
     follows_password = is_known_key("broker", previous) and (
-        _ENDS_AS_SECRET.search(previous) is not None or without_secrets(previous_value) != previous_value
+        re.search(_ENDS_AS_SECRET, previous) is not None or without_secrets(previous_value) != previous_value
     )
     is_usual_name = "." in key and key.partition(".")[0].islower()
     if previous and (is_like_base64 or (follows_password and not is_usual_name)):
