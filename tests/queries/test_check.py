@@ -168,6 +168,13 @@ def test_min_isr_is_limited_but_never_raised_before_two_replicas_move(min_isr, i
         assert findings[code]["commands"][:-2] == [f"CONFIG SET topic/__consumer_offsets {MIN_ISR}=2"] * is_limited
 
 
+@pytest.mark.parametrize("protocol", ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"])
+def test_a_reassignment_on_secured_brokers_is_advised_with_command_config(protocol):
+    changes = [f"BROKER CHANGE {broker} protocol={protocol}" for broker in range(11, 15)]
+    finding = found(cluster_with("TOPIC CREATE t assignment=[[11]]", *changes))["single_replica"]
+    assert ("add --command-config" in finding["advice"]) == (protocol != "PLAINTEXT")
+
+
 def test_no_reassignment_is_advised_without_enough_brokers():
     finding = found(cluster_with("TOPIC CREATE t", racks="a"))["single_replica"]
     assert (finding["advice"], finding["commands"]) == ("Add brokers until there are 3, and check again.", [])

@@ -42,8 +42,8 @@ def screen(*options):
 
 
 def printed_commands(*options):
-    """The words of each command on the screen, with the placeholder filled in."""
-    return [shlex.split(line.replace(" RATE", " 50MiB")) for line in screen(*options) if line.startswith("    ")]
+    """The words of each command on the screen."""
+    return [shlex.split(line) for line in screen(*options) if line.startswith("    ")]
 
 
 @contextmanager

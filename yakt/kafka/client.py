@@ -34,6 +34,8 @@ RESPONSE_SIZE_MAX = 64 << 20
 LIFETIME_SHARE = 0.75
 """After this share of its lifetime a login is renewed. The rest is for a request to reach the server."""
 _RECEIVE_SIZE = 1 << 18
+_TLS_ALERT = b"\x15\x03"
+"""The start of the record with which a TLS listener answers plain text."""
 
 Exchange: TypeAlias = Callable[[bytes], Awaitable[bytes]]
 """Sends a SASL message, and returns the server's. Raises KafkaError."""
@@ -209,11 +211,21 @@ class Connection:
         with trio.fail_after(self.settings.silence_s) as limit:
             await self._stream.send_all(b"".join(encode_frame((request,))))
             while data := await self._stream.receive_some(_RECEIVE_SIZE):
+                if self._is_tls_alert(data):
+                    raise KafkaError(
+                        f"{self.address} expects TLS: add --command-config FILE, such as admin/client.properties of "
+                        "`yakt init`; security.protocol in --command-config must be SSL or SASL_SSL"
+                    )
                 if frames := self._frames.feed(bytes(data)):
                     return frames[0]
                 self.on_bytes()
                 limit.deadline = trio.current_time() + self.settings.silence_s
         raise trio.BrokenResourceError
+
+    def _is_tls_alert(self, data: bytes | bytearray) -> bool:
+        # Later bytes of a connection can have any value, but no response to ApiVersions has such a length.
+        is_first_data = self._correlation == 1 and not self._frames.pending
+        return is_first_data and self.settings.tls is None and data.startswith(_TLS_ALERT)
 
     @property
     def _advice(self) -> str:

@@ -56,8 +56,8 @@ DEMOTION = Setting(
     "A broker that hangs or cannot be reached loses its leaderships.",
 )
 DEMOTION_COST = (
-    "Demoting a hung or unreachable broker loses the acks=1 records that only it has. "
-    "With acks=all, records are lost if the last in-sync replica then loses its data."
+    "Hung brokers are demoted automatically (off: demote_brokers_on=[] in node.toml). "
+    "That risks acks=1 records, and acks=all ones if the last ISR member loses data."
 )
 
 INTERNAL_TOPICS = ("__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata")

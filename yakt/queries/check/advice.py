@@ -3,12 +3,15 @@
 import shlex
 from collections.abc import Mapping, Sequence
 
+from yakt.image.state import State
 from yakt.metadata.entities import Entity
 from yakt.metadata.findings import Risk
 from yakt.metadata.printable import as_word
+from yakt.metadata.rows import PROTOCOLS
 from yakt.queries.check.facts import Facts
 
 ALL_BROKERS = Entity("broker", "")
+THROTTLE = "50MiB"
 _SOME_BROKER = "--bootstrap-server BROKER"
 """At a terminal, the client replaces this with its own options."""
 
@@ -29,11 +32,21 @@ def set_features(facts: Facts, levels: Mapping[str, int]) -> str:
     return f"kafka-features.sh {_SOME_BROKER} upgrade --feature {' --feature '.join(pairs)}"
 
 
+def needs_command_config(state: State, facts: Facts) -> bool:
+    """Whether the commands of `reassign` may meet a listener with TLS or SASL."""
+    for broker in state.brokers.rows():
+        # A node tells the command each broker's first listener. Otherwise, the user can name any.
+        listeners = broker.end_points[:1] if facts.is_at_node else broker.end_points
+        if any(listener.security_protocol != PROTOCOLS.index("PLAINTEXT") for listener in listeners):
+            return True
+    return False
+
+
 def reassign(facts: Facts, risk: Risk, goal: str, topics: Sequence[str]) -> list[str]:
     """The commands that plan and apply a goal. The offset keeps the plan's name apart from that of an earlier check."""
     plan = f"{risk}-{facts.offset}.json"
     cluster = "" if facts.is_at_node else f" {_SOME_BROKER}"
     return [
         f"yakt reassign plan {plan} {goal} --topics={shlex.quote(','.join(topics))}{cluster}",
-        f"yakt reassign apply {plan} --throttle RATE{cluster}",
+        f"yakt reassign apply {plan} --throttle {THROTTLE}{cluster}",
     ]

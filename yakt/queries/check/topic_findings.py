@@ -8,7 +8,7 @@ from yakt.metadata.entities import Entity
 from yakt.metadata.findings import Code, Finding, Risk, Unchecked
 from yakt.metadata.recommended import MIN_ISR, REPLICAS
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
-from yakt.queries.check.advice import ALL_BROKERS, reassign, set_config
+from yakt.queries.check.advice import ALL_BROKERS, THROTTLE, needs_command_config, reassign, set_config
 from yakt.queries.check.facts import Facts, wanted_replicas
 from yakt.queries.check.topics import Example, TopicSurvey, min_isr_in_log
 
@@ -95,7 +95,12 @@ class TopicFindings:
         return self._reassign(risk, "Add replicas", f"--replication {wanted}", examples)
 
     def _reassign(self, risk: Risk, action: str, goal: str, examples: Sequence[Example]) -> _Remedy:
-        advice = f"{action}, at a RATE such as 50MiB."
+        advice = f"{action}, at a rate such as {THROTTLE}/s."
+        if needs_command_config(self._state, self._facts):
+            advice += (
+                " The brokers use TLS or SASL, so add --command-config FILE to yakt reassign, such as"
+                " admin/client.properties of yakt init."
+            )
 
         # A leader limits min ISR to the number of replicas, including those that are being added. So a higher min ISR
         # would take effect when the copying starts, and stop writes until it ends. An unknown min ISR counts as the

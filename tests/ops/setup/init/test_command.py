@@ -116,6 +116,18 @@ def test_the_printed_commands_install_each_file_where_the_settings_expect_it(cap
     assert installed["USER"] > stores("cluster/clients/shop/client.properties")
 
 
+@pytest.mark.parametrize("host", ["h1", "127.0.0.1"])
+def test_the_steps_say_what_to_expect_and_where_to_type(host, capsys):
+    assert init(hosts=host, brokers=host) == main(["init", "cluster", "--add-clients", "shop"]) == 0
+    printed = flowing(capsys.readouterr().out)
+    for said in ("UNKNOWN_TOPIC_OR_PARTITION is expected", "group such as shop.", f"{recommended.DEMOTION.key}=[]"):
+        assert said in printed
+
+    ports = [listener.listen.port for listener in config_of(Path("cluster", host, "node.toml")).listeners.values()]
+    for said in ("Back on this machine", "foreground", *(f" {port} for " for port in (*ports, 9092))):
+        assert (said in printed) == (host == "h1")
+
+
 def test_only_the_administrator_and_brokers_are_super_users_and_only_nodes_are_peers(cluster):
     lookalikes = "all-brokers,broker,broker11x,xbroker11,Broker11,Admin,n1"
     assert main(["init", "cluster", "--add-clients", lookalikes, "--add-brokers", "n2.example"]) == 0
@@ -292,6 +304,7 @@ def test_fewer_than_three_brokers_get_factors_that_work_and_a_warning(count, cap
     [
         ({"release": "3.9.1"}, "KAFKA-17754"),
         ({"release": "4.3.1"}, "KAFKA-20734"),
+        ({"release": "4.4"}, "with --release-version 4.2"),
         ({"release": "4.2", "brokers": "n1=a,n2=b,n3=a"}, 'Most nodes are in the rack "a"'),
         ({"release": "4.2", "hosts": "n1=a,n2=b,n3=c"}, ""),
     ],

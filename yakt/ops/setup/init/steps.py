@@ -21,9 +21,18 @@ from yakt.ops.setup.init.contents import (
     NODE_STATE,
     PROMETHEUS_CONFIG,
 )
-from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, BROKER_PORT, CLIENTS_DIRECTORY, Layout, Server, addresses
+from yakt.ops.setup.init.layout import (
+    ADMIN_DIRECTORY,
+    BROKER_PORT,
+    CLIENTS_DIRECTORY,
+    NODE_PORTS,
+    Layout,
+    Server,
+    addresses,
+)
 
 WIDTH = 80
+_FORMAT_WARNING = "Kafka may warn about default.replication.factor: keep it, as older brokers and the check use it."
 
 
 class Step(NamedTuple):
@@ -55,14 +64,15 @@ class Guide:
         yield Step(f"{self.directory} now has the files of the cluster {self.layout.cluster_id}")
         yield from self._for_nodes()
         yield from self._for_brokers(self.layout.brokers)
-        yield Step("Log in as the administrator, and check the cluster:", [self._login(), f"{self.program} check"])
+        yield self._check()
 
         broker = shlex.quote(addresses(self.layout.brokers[:1], BROKER_PORT))
         # Kafka 4.2 has renamed this option (KIP-1147).
         option = "--command-config" if "streams.version" in self.layout.release.levels else "--producer.config"
         login = self._path(ADMIN_DIRECTORY, "client.properties")
         yield Step(
-            "Write a first record, and create a login for an application:",
+            "Write a first record, and create a login for an application. The write creates its topic, so a warning "
+            "of UNKNOWN_TOPIC_OR_PARTITION is expected:",
             [
                 f"echo hello | kafka-console-producer.sh --bootstrap-server {broker} --topic hello {option} {login}",
                 f"{self.program} init {self._path()} --add-clients NAME",
@@ -83,9 +93,9 @@ class Guide:
         yield from self._for_brokers(brokers)
         yield Step(
             "Existing partitions stay where they are until `yakt reassign` moves them, and replication factors "
-            "do not change. Check the cluster:",
-            [self._login(), f"{self.program} check"],
+            "do not change."
         )
+        yield self._check()
 
     def for_client(self, name: str) -> Iterator[Step]:
         """From the new files to an application that may read and write."""
@@ -107,7 +117,9 @@ class Guide:
             for kind, allowed in operations.items()
         ]
         yield Step(
-            f'The login has no permissions yet. For example, give it all names that start with "{name}.":',
+            "The login has no permissions yet. These ACLs allow only the topics, group ids and transactional ids that "
+            f'start with "{name}.", such as the topic {name}.events. So a consumer needs a group such as '
+            f"{name}.readers (group.id, or --group). Run on this machine:",
             [self._login(), *grants],
         )
 
@@ -120,6 +132,11 @@ class Guide:
             yield Step("Start each node in its own terminal:", commands)
             return
 
+        yield Step(
+            f"In the nodes' firewalls, open the TCP ports {NODE_PORTS['peer']} for the other nodes, "
+            f"{NODE_PORTS['line']} for this machine, {NODE_PORTS['http']} for Prometheus, and {NODE_PORTS['kafka']} "
+            "for the brokers."
+        )
         yield Step(
             "If you have no wheel of YAKt, build one in its checkout:",
             ["python3 -m pip wheel --no-deps --wheel-dir dist ."],
@@ -142,13 +159,18 @@ class Guide:
         if self.layout.is_local:
             files = [self._path(broker.host, "server.properties") for broker in brokers]
             commands = [command for file in files for command in self._format_and_start(file)]
-            yield Step(f"Format and start each broker in its own terminal, with {kafka}:", commands)
+            yield Step(f"Format and start each broker in its own terminal, with {kafka}. {_FORMAT_WARNING}", commands)
             return
 
+        yield Step(
+            f"In the brokers' firewalls, open the TCP port {BROKER_PORT} for applications, brokers, nodes and this "
+            "machine."
+        )
         start = self._format_and_start(f"{BROKER_CONFIG}/server.properties")
         yield Step(
             f"Start the brokers. {self._copy(brokers)}, and run this in it. The commands expect {kafka} in /opt/kafka, "
-            "owned by the user kafka. If you have a service for Kafka, start that in place of the last command.",
+            "owned by the user kafka. The last command runs the broker in the foreground; if you have a service for "
+            f"Kafka, start that instead. {_FORMAT_WARNING}",
             [
                 _install("kafka", BROKER_CONFIG, "server.properties broker*.pem ca.pem"),
                 f"sudo install -d -o kafka {BROKER_STATE} && cd {BROKER_STATE}",
@@ -161,6 +183,10 @@ class Guide:
             f"kafka-storage.sh format --cluster-id {self.layout.cluster_id} --config {file}",
             f"kafka-server-start.sh {file}",
         )
+
+    def _check(self) -> Step:
+        log_in = "Log in" if self.layout.is_local else "Back on this machine, log in"
+        return Step(f"{log_in} as the administrator, and check the cluster:", [self._login(), f"{self.program} check"])
 
     def _for_prometheus(self) -> Step:
         job = self._path(ADMIN_DIRECTORY, "prometheus.yml")
@@ -209,7 +235,7 @@ def warnings(layout: Layout) -> Iterator[str]:
             "records (KAFKA-17754). Kafka 4.0 prevents that."
         )
     if (skipped_markers := recommended.skipped_markers_warning(release.name)) is not None:
-        yield skipped_markers
+        yield f"{skipped_markers} If you use transactions, prefer that version, with --release-version 4.2."
 
 
 def _rack_with_majority(layout: Layout) -> str | None:
