@@ -158,7 +158,7 @@ class AutoDemoter:
         return True
 
     def _is_delay_useful(self, row: PartitionRow, clock: float) -> bool:
-        """Whether the leader may yet be demoted, and producers with acks=all can only gain from waiting for that."""
+        """Whether the leader may yet show an enabled sign, and waiting for that costs acks=all nothing."""
         # *Dropped* is never ruled out, because the other leaders report only at their next check of their ISRs.
         possible_signs = {Sign.DROPPED, *self.detector.possible_signs(row.leader, clock)}
         if self._settings.demote_brokers_on.isdisjoint(possible_signs):

@@ -259,7 +259,7 @@ class RaftCore:
         if type(event) is Received:
             source = event.source
             message = event.message
-            if isinstance(source, int):  # A node. An outside observer changes no state, and is always answered.
+            if isinstance(source, int):  # A node. An outside observer changes no role, and is always answered.
                 # Raft would believe any higher epoch, even one of another lineage.
                 if quorum.trust.drops(effects, source, message, quorum.epoch, quorum.election.leader_id):
                     return effects.in_order
