@@ -12,6 +12,7 @@ from yakt.line.formatting import format_request
 from yakt.line.grammar import find_command, parse
 from yakt.line.registry import CommandSpec
 from yakt.line.replies import format_reply
+from yakt.line.secrets import decoy_of, shared_refusal
 from yakt.line.typography import with_plain_characters
 from yakt.line.words import SplitError, split
 from yakt.metadata.request import Origin, Request
@@ -31,16 +32,24 @@ def shown(refusal: RefusedError) -> str:
 
 
 def declared(line: str) -> object:
-    """What the declaration makes of a line, without compiled code; a refusal as its text."""
+    """What the declaration makes of a line, without compiled code; a refusal as its text, without any secret."""
+    result = by_declaration(line)
+    if not isinstance(result, RefusedError):
+        return result
+    decoy = decoy_of(line)
+    return shown(result if decoy == line else shared_refusal(result, by_declaration(decoy)))
+
+
+def by_declaration(line: str) -> object:
     try:
         words = split(line)
     except SplitError as exc:
-        return shown(exc.refusal)
+        return exc.refusal
     try:
         spec, count = find_command(words.words)
         return read_by_declaration(spec, words.words[count:], words.columns[count:], words.pairs, ORIGIN)
     except RefusedError as exc:
-        return shown(exc)
+        return exc
 
 
 def parsed(line: str) -> object:
