@@ -28,10 +28,10 @@ class Commands:
         }
         self.used = set()
 
-    def run(self, line):
+    def run(self, line, status=0):
         self.used.add(line.split()[0])
         done = subprocess.run(yakt_command(*line.split()), **self._options, timeout=240, check=False)
-        assert done.returncode == 0, (line, done.stdout)
+        assert done.returncode == status, (line, done.stdout)
         return done.stdout
 
     @contextmanager
@@ -65,6 +65,7 @@ def test_every_command_that_the_help_lists(tmp_path):
     yakt.run("example-config --nodes 1 conf")
     yakt.run("check-config conf/node1.toml")
     yakt.run("certs new certs 1=localhost")
+    yakt.run("init cluster --hosts n1 --brokers b1 --release-version 4.4")
     yakt.run("completion bash")
     yakt.run("sim --seed 1 --events 200")
     yakt.run("bench image --topics 10 --brokers 4 --led 10 --rounds 1")
@@ -80,6 +81,7 @@ def test_every_command_that_the_help_lists(tmp_path):
             "snapshot save backup",
         ):
             yakt.run(f"{line} {server}")
+        assert "few_voters" in yakt.run(f"check {server}", status=5)
         yakt.run("probe dev/node1.toml")
         yakt.run(f"reassign plan plan.json --replication 2 --topics t {server}")
         yakt.run(f"reassign apply plan.json --throttle none {server}")

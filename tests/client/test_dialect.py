@@ -132,7 +132,8 @@ def test_no_message_of_a_node_keeps_a_command_in_the_syntax_of_the_protocol():
     advice = [text for file in files for text in messages_in(ast.parse(file.read_bytes())) if names.search(text)]
     assert len(advice) > 50
     for text in advice:
-        shown = NODE.command(re.sub(r" 1=", " a.b=", text))
+        # A variable can stand for a key, or for a whole list of levels.
+        shown = NODE.command(re.sub(r" 1=|(?<=FEATURE SET) (?=1$)", " a.b=", text))
         assert "--server" in shown
         assert not names.search(shown)
 

@@ -85,6 +85,8 @@ SUPERVISED = {
     "warnings about the log": [(reading, "_warn_of_doubts")],
 }
 """By the name of each supervised task, the functions in it that are made to fail."""
+WITH_NOTHING_TO_DO = ("set_first_password", "report_unused", "report", "_warn_of_acls")
+"""In the cluster of this test, these functions would return before they can be made to fail."""
 
 OTHERS = {
     # The driver's own tasks. An error in them is a storage or replay error.
@@ -140,12 +142,12 @@ class Fault:
         real = getattr(owner, name)
         assert inspect.iscoroutinefunction(real)
 
-        async def interruptible(*arguments):
+        async def interruptible(*arguments, **options):
             with trio.CancelScope() as scope:
                 self.calls.append(scope)
                 try:
-                    result = await real(*arguments)
-                    if name in ("set_first_password", "report", "_warn_of_acls"):  # These have nothing to do here.
+                    result = await real(*arguments, **options)
+                    if name in WITH_NOTHING_TO_DO:
                         await trio.sleep_forever()
                     return result
                 finally:
