@@ -137,7 +137,8 @@ class Cluster:
             settings.append('demote_brokers_on = ["stalled", "unreachable", "dropped"]\n')
         if self.options.compare:
             settings.append("[quorum]\nelection_timeout_ms = 1000\nfetch_timeout_ms = 2000\n")  # Kafka's defaults
-        else:  # A comparison needs equal features, and Kafka's controllers get a static quorum here.
+        elif not self.options.commit:
+            # Kafka's controllers get a static quorum here, and so does an earlier release, whose manual set one up.
             settings.append(_table("[quorum]", recommended.DYNAMIC_QUORUM))
         if self.certs:
             settings += security.node_settings(self.certs, number)
@@ -189,6 +190,8 @@ class Cluster:
             # A broker that starts during a fault waits, instead of relying on a service manager.
             "initial.broker.registration.timeout.ms": "3600000",
         }
+        if self.options.commit:
+            del broker.more["controller.socket.timeout.ms"]  # The manuals up to 0.7.0 do not recommend it.
         if self.certs:
             security.secure(broker, self.certs, self.options.kafka)
         self.disks[number] = HangingDisk.of_broker(broker)
