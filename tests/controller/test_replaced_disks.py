@@ -347,7 +347,7 @@ def test_a_last_leader_that_has_crashed_waits_beside_an_eligible_replica_with_a_
 
     text = brokers.explain()
     assert "yakt explain t:0 --bootstrap-server" in text
-    assert "Broker 12 led last, but may have lost records in a crash that broker 11 may have kept" in text
+    assert "Broker 12 led last, but may have lost records in a crash. Those may still be on broker 11" in text
     assert "about to elect" not in text
     assert "stop broker 12" not in text
     assert brokers.do("PARTITION LEADER t:0 to=11 unclean=true")["leader"] == 11

@@ -181,8 +181,8 @@ def _who_may_lead(row: PartitionRow, barred: Sequence[int]) -> Iterator[Advice]:
         yield Finding("No replica is known to be in sync, so none can lead without the risk of losing records.")
         if last_leader is not None and has_barred_candidate:
             yield Finding(
-                f"Broker {last_leader} led last, but may have lost records in a crash that {brokers(row.elr)} may "
-                "have kept. So only an unclean election lets it lead."
+                f"Broker {last_leader} led last, but may have lost records in a crash. Those may still be on "
+                f"{brokers(row.elr)}, so only an unclean election lets broker {last_leader} lead."
             )
         elif last_leader is not None:
             yield Finding(

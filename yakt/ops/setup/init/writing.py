@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from yakt.ops.setup.init.layout import refusal
+from yakt.storage.files import sync_path
 
 _STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -24,6 +25,8 @@ def write_files(directory: Path, files: Mapping[Path, str]) -> None:
                 unfinished = directory.with_name(f".yakt-init-{secrets.token_hex(8)}")
                 _create_files(unfinished, files, undo)
                 unfinished.rename(directory)
+                undo.callback(directory.rename, unfinished)
+                sync_path(directory.parent)
             undo.pop_all()
     except FileExistsError as exc:
         raise refusal(f"{exc.filename} already exists, so nothing was written: choose another name") from None
@@ -44,6 +47,7 @@ def _create_files(directory: Path, files: Mapping[Path, str], undo: ExitStack) -
             out.write(content)
             out.flush()
             os.fsync(out.fileno())  # There is no other copy of the CA's key.
+        sync_path(path.parent)
 
 
 def _create_directory(directory: Path, undo: ExitStack) -> None:
@@ -51,6 +55,7 @@ def _create_directory(directory: Path, undo: ExitStack) -> None:
         _create_directory(directory.parent, undo)
         directory.mkdir(mode=0o700)
         undo.callback(directory.rmdir)
+        sync_path(directory.parent)
 
 
 @contextmanager
