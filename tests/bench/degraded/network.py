@@ -13,6 +13,7 @@ import signal
 import subprocess
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import attrs
 import trio
@@ -51,7 +52,7 @@ def _isolate_and_run(work: Callable[..., Awaitable[None]], *arguments: object) -
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0) or libc.unshare(_CLONE_NEWNET):
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    _ip(
+    run_ip(
         "link set lo up",
         # Without a MAC address of its own, a bridge changes its address as ports are added.
         "link add name switch address 02:00:00:00:00:01 up type bridge",
@@ -65,8 +66,23 @@ class Machine:
     """The network namespace of one server."""
 
     host: str
-    enter: tuple[str, ...]
-    """The words that run a command in the namespace."""
+    namespace: str
+    """The path of the namespace in /proc."""
+
+    @property
+    def enter(self) -> tuple[str, ...]:
+        """The words that run a command in the namespace."""
+        return ("nsenter", f"--net={self.namespace}")
+
+    @contextmanager
+    def entered(self) -> Iterator[None]:
+        """Sockets that this thread creates meanwhile belong to the machine, also those of other tasks."""
+        with Path("/proc/thread-self/ns/net").open() as previous, Path(self.namespace).open() as own:
+            _set_namespace(own.fileno())
+            try:
+                yield
+            finally:
+                _set_namespace(previous.fileno())
 
     def drop(self, incoming: str, outgoing: str | None, table: str = "faults") -> None:
         """Silently drop the packets that match these expressions of nftables, also on open connections."""
@@ -88,11 +104,16 @@ def open_machine(number: int) -> Iterator[Machine]:
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         if not holder.stdout.readline():
             raise OSError("unshare could not create a network namespace")
-        machine = Machine(f"{_SUBNET}.{number}", ("nsenter", f"--net=/proc/{holder.pid}/ns/net"))
-        _ip(f"link add name port{number} master switch up type veth peer name eth0 netns {holder.pid}")
-        _ip("link set lo up", "link set eth0 up", f"address add {machine.host}/24 dev eth0", enter=machine.enter)
+        machine = Machine(f"{_SUBNET}.{number}", f"/proc/{holder.pid}/ns/net")
+        run_ip(f"link add name port{number} master switch up type veth peer name eth0 netns {holder.pid}")
+        run_ip("link set lo up", "link set eth0 up", f"address add {machine.host}/24 dev eth0", enter=machine.enter)
         yield machine
 
 
-def _ip(*commands: str, enter: tuple[str, ...] = ()) -> None:
+def _set_namespace(descriptor: int) -> None:
+    if ctypes.CDLL(None, use_errno=True).setns(descriptor, _CLONE_NEWNET):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def run_ip(*commands: str, enter: tuple[str, ...] = ()) -> None:
     subprocess.run([*enter, "ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)

@@ -1,0 +1,1 @@
+"""YAKt, Kafka and etcd on long links."""
