@@ -15,7 +15,7 @@ from yakt.metadata.answers import Answer, Value
 from yakt.metadata.commands import Command
 from yakt.metadata.properties import PROPERTIES
 from yakt.metadata.queries import AdminCommand, CheckPermissions, ListFeatures, Query
-from yakt.metadata.request import THIS_NODE, Options, Origin, Request
+from yakt.metadata.request import THIS_NODE, Confirmation, Options, Origin, Request
 from yakt.node.interface import MetadataService
 
 ServiceCommand: TypeAlias = Command | Query | AdminCommand
@@ -39,7 +39,7 @@ class ApiRequest:
     """Runs the commands that it takes to answer one HTTP request.
 
     `parameters` are the query parameters. They are options of the command's line (`timeout=`, `request=`, `limit=`, …)
-    and mean the same.
+    and mean the same. The commands share one confirmation of the leadership.
     """
 
     service: MetadataService
@@ -50,6 +50,7 @@ class ApiRequest:
     warnings: list[str] = attrs.field(init=False, factory=list)
     """The `warning=` of each command that has been run, in order."""
     _has_written: bool = attrs.field(init=False, default=False)
+    _confirmation: Confirmation = attrs.field(init=False, factory=Confirmation)
 
     def take_parameter(self, name: str) -> str | None:
         """Remove a parameter that the route itself defines. None if it is missing or empty."""
@@ -70,7 +71,7 @@ class ApiRequest:
         return msgspec.structs.replace(command, **fields) if fields else command, options, origin
 
     async def run_related(self, command: ServiceCommand, *, min_offset: int | None = None) -> Answer:
-        """Run another command that the request needs. Only `timeout` and `forward` apply to it. Raises RefusedError.
+        """Run another command that the request needs, with its `timeout`, `forward` and `read`. Raises RefusedError.
 
         `min_offset`: a query waits until this node has applied that offset. The offset is that of a write of this
         request, whose result the client gets to see whether or not it may read anything else.
@@ -92,8 +93,7 @@ class ApiRequest:
         """Raises RefusedError unless the client has the permissions for all these commands. A request that gives
         several asks this first, so that a refusal changes nothing."""
         if self.service.requires_login:
-            ask = self.look_up if self.parameters.get("read") == "local" else self.run_related
-            await ask(CheckPermissions(commands))
+            await self.run_related(CheckPermissions(commands))
 
     async def may(self, command: ServiceCommand) -> bool:
         """Whether the client has the permission for this command. Raises RefusedError if that cannot be found out."""
@@ -112,7 +112,8 @@ class ApiRequest:
 
     def _waiting_options(self) -> Options:
         waiting: dict[str, Value] = {key: self.parameters[key] for key in _WAITING if key in self.parameters}
-        return read_options(_STATUS, waiting, self.origin)[1]
+        options = read_options(_STATUS, waiting, self.origin)[1]
+        return msgspec.structs.replace(options, read="local") if self.parameters.get("read") == "local" else options
 
     def _refuse_set_parameters(self, spec: CommandSpec, command: msgspec.Struct) -> None:
         """Raises RefusedError for a parameter that would change what the rest of the request says."""
@@ -132,7 +133,7 @@ class ApiRequest:
                 command = check_command(command)
             except BadValueError as refusal:
                 raise _by_field_name(command, refusal) from None
-        (result,) = await self.service.submit_all((Request(command, origin, options),))
+        (result,) = await self.service.submit_all((Request(command, origin, options).sharing(self._confirmation),))
         if isinstance(result, RefusedError):
             raise _after_write(result) if self._has_written and result.retry else result
         if "warning" in result.pairs:

@@ -12,7 +12,7 @@ from yakt.line.grammar import ParsedLine, ParsedRequest, parse
 from yakt.line.replies import format_end, format_row
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.properties import ROWS_MAX
-from yakt.metadata.request import Origin, Request
+from yakt.metadata.request import Confirmation, Origin, Request
 from yakt.node.interface import MetadataService
 
 MEDIA_TYPE = "application/x-ndjson"
@@ -45,10 +45,12 @@ def read(body: bytes) -> list[bytes]:
 
 async def answer(service: MetadataService, lines: Sequence[bytes], origin: Origin) -> AsyncIterator[bytes]:
     """The replies in the order of the lines, in pieces. A line is parsed when its turn is near."""
+    confirmation = Confirmation()
     for group in _groups(parsed for line in lines if (parsed := parse(line, origin)) is not None):
         here = [_answer_here(parsed.request) for parsed in group]
         asked = [parsed.request for parsed, result in zip(group, here, strict=True) if result is None]
-        results = iter(await service.submit_all(cast(list[Request], asked)) if asked else ())
+        requests = [request.sharing(confirmation) for request in cast(list[Request], asked)]
+        results = iter(await service.submit_all(requests) if requests else ())
         for parsed, result in zip(group, here, strict=True):
             for piece in _pieces(next(results) if result is None else result, parsed.tag):
                 yield piece

@@ -4,6 +4,7 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
+from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import Command
 from yakt.metadata.moments import Moment
 from yakt.metadata.properties import CHANGING, PROPERTIES, ROWS_MAX
@@ -39,6 +40,39 @@ refuses it, "permissive" accepts it. Both tell Kafka's clients for how long to w
 """
 
 
+class Confirmation(msgspec.Struct, eq=False, gc=False):
+    """Lets commands that arrived together, such as those of one HTTP request, share a confirmation of the leadership.
+
+    A linearizable read must show all that was acknowledged before it was sent. Once the first read has been confirmed,
+    this node has applied all that, so the later reads need no round trip. A command that arrives afterwards must not
+    use the same object, even if it comes on the same connection.
+    """
+
+    is_given: bool = False
+    seen_end_offset: int = 0
+    """The answers to the writes among the commands reflect the records below this offset."""
+
+    def covers(self, applied_end_offset: int) -> bool:
+        """Whether the next read may be answered from an image that ends at this offset."""
+        return self.is_given and applied_end_offset >= self.seen_end_offset
+
+    def note_result(self, request: "Request", result: Result) -> None:
+        """Make sure that no later read shows an older state than this result does.
+
+        The leader decides a write on its own state. If the write has no records, a follower passes on the answer
+        without waiting until it has that state too.
+        """
+        properties = PROPERTIES[type(request.command)]
+        if not properties.changes:
+            return
+
+        offset = result.pairs.get("offset") if isinstance(result, Answer) else None
+        if isinstance(offset, int) and properties.way == "write" and not request.options.check:
+            self.seen_end_offset = max(self.seen_end_offset, offset + 1)
+        else:
+            self.is_given = False  # A refusal, for example, does not say which state has caused it.
+
+
 class Options(msgspec.Struct, frozen=True, gc=False):
     """The options that all commands share.
 
@@ -55,6 +89,8 @@ class Options(msgspec.Struct, frozen=True, gc=False):
     min_offset: int | None = None
     at_offset: Moment | None = None
     mutation_quota: MutationQuota = "none"
+    confirmation: Confirmation | None = None
+    """Set by the node that has received the command, and never forwarded."""
 
 
 DEFAULT_OPTIONS = Options()
@@ -66,6 +102,10 @@ class Request(msgspec.Struct, frozen=True, gc=False):
     command: Command | Query | AdminCommand
     origin: Origin = NO_ORIGIN
     options: Options = DEFAULT_OPTIONS
+
+    def sharing(self, confirmation: Confirmation) -> "Request":
+        """This request as one of several that arrived together."""
+        return Request(self.command, self.origin, msgspec.structs.replace(self.options, confirmation=confirmation))
 
     @property
     def may_be_forwarded(self) -> bool:

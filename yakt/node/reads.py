@@ -27,6 +27,7 @@ from yakt.node.interface import Submission, Watcher
 from yakt.node.log_view import LogView
 from yakt.node.login.logins import Logins
 from yakt.node.login.passwords import Passwords
+from yakt.node.replica.request_groups import ReadGroup
 from yakt.node.submissions import Submissions
 from yakt.node.watch import WatchHub
 from yakt.past import log_queries
@@ -224,13 +225,30 @@ class ReadService:
             return await self._checks.answer(request.command, request.options, viewer)
         return await admin.answer(self.view, request, viewer)
 
+    async def _send_heartbeat(self, heartbeat: commands.HeartbeatBroker, fetch: Request) -> Result:
+        """Submit the heartbeat of a FETCH. The read that follows is confirmed meanwhile, in the same round."""
+        options = Options(timeout_ms=fetch.options.timeout_ms, forward=fetch.options.forward)
+        request = Request(heartbeat, fetch.origin, options)
+
+        confirmed = trio.Event()
+        deadline = self.submissions.deadline_of(options)
+        group = ReadGroup((fetch,), deadline, serve=lambda group: group.finish(()), deliver=lambda _: confirmed.set())
+        self.view.submit_reads(group, fetch.options)
+
+        result = await self.submit(request)
+        if not isinstance(result, Answer):
+            group.finish(())  # No read follows.
+        await confirmed.wait()
+        if fetch.options.confirmation is not None:
+            fetch.options.confirmation.note_result(request, result)
+        return result
+
     async def _fetch(self, request: Request, fetch: queries.FetchChanges, viewer: Viewer) -> Result:
         """FETCH that waits for a change, reads the log, or is a broker's heartbeat too."""
         if fetch.broker is not None:
             seen = None if fetch.since is None else max(self.view.history.locate(fetch.since), 0) - 1
             heartbeat = commands.HeartbeatBroker(id=fetch.broker, epoch=fetch.epoch, at=seen)
-            options = Options(timeout_ms=request.options.timeout_ms, forward=request.options.forward)
-            result = await self.submit(Request(heartbeat, request.origin, options))
+            result = await self._send_heartbeat(heartbeat, request)
             if not isinstance(result, Answer):
                 return result
         work = budget.BULK if fetch.broker is None else budget.FETCHES

@@ -1,9 +1,12 @@
 """The view of a log that a driver replicates: at a voter, and at `yakt follow`."""
 
+from collections.abc import Callable
+from functools import partial
+
 import attrs
 
 from yakt.ids import Instant, NodeId
-from yakt.metadata.request import Options
+from yakt.metadata.request import Confirmation, Options
 from yakt.node.log_view import LogView
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.request_groups import ReadGroup
@@ -28,7 +31,13 @@ class ReplicaView(LogView):
     def submit_reads(self, group: ReadGroup, options: Options) -> None:
         if options.min_offset is not None:
             group.wait_end = options.min_offset + 1
-        self.driver.submit_reads(group, confirm=options.read == "fresh" and options.min_offset is None)
+        must_confirm = options.read == "fresh" and options.min_offset is None
+
+        shared = options.confirmation
+        if must_confirm and shared is not None:
+            must_confirm = not shared.covers(self.present.end_offset)
+            group.serve = partial(_serve_confirmed, shared, group.serve)
+        self.driver.submit_reads(group, confirm=must_confirm)
 
     def end_turn(self) -> None:
         self.driver.end_turn()
@@ -68,3 +77,8 @@ class ReplicaView(LogView):
 
     def progress(self) -> Statistics:
         return self.driver.core.statistics(self.now())
+
+
+def _serve_confirmed(shared: Confirmation, serve: Callable[[ReadGroup], None], group: ReadGroup) -> None:
+    shared.is_given = True  # first, because answering this group may start the next one
+    serve(group)

@@ -20,7 +20,7 @@ from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Result
 from yakt.metadata.properties import Way
 from yakt.metadata.queries import FetchChanges
-from yakt.metadata.request import Options, Origin, Request
+from yakt.metadata.request import Confirmation, Options, Origin, Request
 from yakt.node import admin
 from yakt.node.errors import failed_to_answer
 from yakt.node.interface import Submission
@@ -86,7 +86,7 @@ class Submissions:
                 return
             if kind in QUERIES and self._join_reads(submission):
                 return
-        _Progress(self, submission).go_on()
+        _Progress(self, submission, requests[0].options.confirmation or Confirmation()).go_on()
 
     def submit_writes(
         self,
@@ -142,7 +142,11 @@ class Submissions:
 
     def deliver(self, submission: Submission, results: Sequence[Result]) -> None:
         """Answer a submission with what its sender may see of these results."""
-        _deliver(submission, self.shown(submission.requests, results))
+        requests = submission.requests
+        if (shared := requests[0].options.confirmation) is not None:
+            for request, result in zip(requests, results, strict=True):
+                shared.note_result(request, result)
+        _deliver(submission, self.shown(requests, results))
 
     def shown(self, requests: Sequence[Request], results: Sequence[Result]) -> Sequence[Result]:
         """The parts of these results that the senders of the requests may see, according to the current ACLs."""
@@ -251,6 +255,7 @@ class _Progress:
 
     owner: Submissions
     submission: Submission
+    confirmation: Confirmation
     results: list[Result] = attrs.Factory(list)
     _can_start: bool = True
     """Whether the last group that was started is answered."""
@@ -278,7 +283,11 @@ class _Progress:
     def take(self, results: Sequence[Result]) -> None:
         """A group is answered."""
         start = len(self.results)
-        self.results.extend(self.owner.shown(self.submission.requests[start : start + len(results)], results))
+        requests = self.submission.requests[start : start + len(results)]
+        if self._kind != "query":
+            for request, result in zip(requests, results, strict=True):
+                self.confirmation.note_result(request, result)
+        self.results.extend(self.owner.shown(requests, results))
         self._can_start = True
         self.go_on()
 
@@ -306,11 +315,11 @@ class _Progress:
             owner.submit_writes(requests, first.options.timeout_ms, self.take)
         elif self._kind == "query" and not needs_task(first, oldest):
             group = ReadGroup(requests, owner.deadline_of(first.options), owner.serve, self.take)
-            owner.view.submit_reads(group, first.options)
+            owner.view.submit_reads(group, first.sharing(self.confirmation).options)
         elif (result := admin.answer_at_once(owner.view, first, owner.viewer(first.origin))) is not None:
             self.take([result])
         else:
-            owner.start_slow(requests, self.take)
+            owner.start_slow([request.sharing(self.confirmation) for request in requests], self.take)
 
     def _refuse(self, request: Request) -> None:
         """Refuse a request that is not authorized. For an authenticated client, first wait until this node has applied
@@ -335,4 +344,4 @@ class _Progress:
         # A read that returns nothing: once it is confirmed, this node has applied all that was acknowledged before.
         deadline = self.owner.deadline_of(request.options)
         group = ReadGroup((request,), deadline, serve=lambda group: group.finish(()), deliver=look_again)
-        self.owner.view.submit_reads(group, Options())
+        self.owner.view.submit_reads(group, Options(confirmation=self.confirmation))
