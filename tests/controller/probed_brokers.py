@@ -23,6 +23,9 @@ class Broker:
     epoch: int = -1
     connection: object = None
     is_fetching: bool = False
+    round_trip_s: float = 0.0
+    loss: float = 0.0
+    """The chance that a probe's SYN or its answer is lost."""
 
 
 class World:
@@ -102,12 +105,22 @@ class World:
                     if detector.note_outcome(probe, outcome, self.now) is crashes.Verdict.CRASHED:
                         self.early.append(probe.broker_id)
             for probe in detector.take_probes(self.now) if detector.deadline <= self.now else ():
-                outcome = self.answers[probe.host, probe.port]  # A probe of any other address fails the test.
-                takes_s = 0.5 if outcome is UNKNOWN else self.latency_s + self.random.uniform(0, 0.005)
+                takes_s, outcome = self._carry_out(probe)
                 self.under_way[probe] = self.now + takes_s, outcome
                 self.probes.append(probe)
                 assert max(Counter(one.state for one in self.under_way).values()) <= crashes.PROBES_MAX
         self.cluster.wait(max(0.0, end - self.now))
+
+    def _carry_out(self, probe):
+        """How long a probe takes, and its outcome. `latency_s` passes within the node, where no timeout runs."""
+        outcome = self.answers[probe.host, probe.port]  # A probe of any other address fails the test.
+        broker = self.brokers[probe.broker_id]
+        network_s = broker.round_trip_s
+        while broker.loss and network_s < probe.timeout_s and self.random.random() < broker.loss:
+            network_s += 1  # TCP sends the SYN again.
+        if outcome is UNKNOWN or network_s >= probe.timeout_s:
+            return probe.timeout_s, UNKNOWN
+        return network_s + self.latency_s + self.random.uniform(0, 0.005), outcome
 
     def run(self, rounds):
         """The connected brokers send a heartbeat every 2 s."""

@@ -243,3 +243,27 @@ def test_brokers_that_were_registered_by_hand_do_not_raise_the_limit_of_early_fe
     world.crash(*world.brokers[:2])
     world.wait(0.1)
     assert len(world.early) == 1
+
+
+@pytest.mark.parametrize("answer_s", [0.55, 1.55], ids=["no loss", "a lost SYN"])
+def test_the_crash_of_a_distant_broker_is_found_with_one_probe(answer_s):
+    world = World(3)
+    broker = world.brokers[0]
+    broker.round_trip_s = 0.55
+    world.run(2)
+    broker.round_trip_s = answer_s
+    world.crash(broker)
+    world.wait(answer_s + 0.1)
+    assert world.fenced() == {0}
+
+
+def test_a_distant_broker_that_reconnects_is_not_fenced():
+    world = World(3)
+    broker = world.brokers[0]
+    broker.round_trip_s, broker.loss = 0.55, 0.2
+    for _ in range(10):
+        world.run(2)
+        world.disconnect(broker)
+        world.wait(3)
+        world.beat(*world.brokers)
+    assert world.early == []

@@ -4,6 +4,7 @@ import pytest
 
 from tests.controller.degraded import FAULTS, Fleet
 from tests.controller.probed_brokers import REFUSED, UNKNOWN, World
+from yakt.controller.downloads import Position, Response
 from yakt.controller.signs import REPORTS_S
 from yakt.metadata.commands import FenceBroker, HeartbeatBroker
 from yakt.metadata.records import NoOpRecord
@@ -208,3 +209,95 @@ def test_the_sign_of_a_dropped_broker_ends_with_its_partitions(fleet):
     fleet.do("TOPIC DELETE t")
     fleet.run(1, replicates=False)
     assert (fleet.signs, fleet.ever_shown) == ({}, {0})
+
+
+# --- long and narrow links
+
+
+@pytest.mark.parametrize(("round_trip_s", "loss"), [(0.55, 0), (0.55, 0.1), (1.5, 0)])
+def test_a_distant_broker_is_not_unreachable(fleet, round_trip_s, loss):
+    fleet.brokers[0].round_trip_s, fleet.brokers[0].loss = round_trip_s, loss
+    fleet.run(40)
+    fleet.fail_over()
+    fleet.run(40)
+    assert not fleet.ever_shown
+
+
+@pytest.mark.parametrize(("round_trip_s", "limit_s"), [(0, 14.5), (0.55, 16)])
+def test_patient_probes_hardly_delay_the_sign_of_an_unreachable_broker(fleet, round_trip_s, limit_s):
+    fleet.brokers[0].round_trip_s = round_trip_s
+    fleet.run(10)
+    fleet.fail(0, "listener")
+    fleet.run(limit_s)
+    assert fleet.signs == {0: ["unreachable"]}
+
+
+def test_a_lost_probe_of_a_removed_listener_is_no_sign_but_lasting_silence_is(fleet):
+    broker = fleet.brokers[0]
+    for outcome, seconds in ((REFUSED, 20), (UNKNOWN, 6), (REFUSED, 6)):
+        fleet.answer(broker, outcome, broker.ports[:1])
+        fleet.run(seconds)
+    assert not fleet.ever_shown
+    fleet.answer(broker, UNKNOWN, broker.ports[:1])
+    fleet.run(25)
+    assert fleet.signs == {0: ["unreachable"]}
+
+
+def test_a_distant_broker_has_longer_to_rejoin(fleet):
+    fleet.brokers[0].round_trip_s = 0.55
+    fleet.run(4)
+    fleet.change_isr(1, 1, 2)
+    fleet.change_isr(2, 2, 1)
+    fleet.run(5, replicates=False)
+    assert not fleet.ever_shown
+    fleet.run(3, replicates=False)
+    assert fleet.signs == {0: ["dropped"]}
+
+
+def send_large_batch(fleet, broker_id, size=1 << 20):
+    active = fleet.cluster.active
+    clock = active.sessions.clock(fleet.now)
+    active.downloads.note_request(broker_id, Position(7), clock)
+    active.downloads.note_response(broker_id, Response(Position(7), size, True, clock))
+
+
+@pytest.mark.parametrize("timeout_s", [2, 15])
+@pytest.mark.parametrize("resembles", ["no fetches", "listener", "cut off"])
+def test_no_sign_starts_during_slow_downloads(fleet, resembles, timeout_s):
+    fleet.fail(0, resembles)
+    for _ in range(30 // timeout_s):
+        send_large_batch(fleet, 0)
+        fleet.run(timeout_s)
+    fleet.cluster.active.downloads.note_request(0, Position(8), fleet.now)
+    fleet.fail(0, None)
+    fleet.run(20)
+    assert not fleet.ever_shown
+
+
+@pytest.mark.parametrize(("size", "limit_s"), [(16 << 10, 10), (64 << 10, 14), (8 << 20, 70)])
+def test_a_disk_that_hangs_after_a_large_response_is_still_found(fleet, size, limit_s):
+    send_large_batch(fleet, 0, size)
+    fleet.fail(0, "no fetches")
+    fleet.run(limit_s)
+    assert fleet.signs == {0: ["stalled"]}
+
+
+def test_leaders_behind_a_full_link_cannot_give_their_follower_a_sign(fleet):
+    send_large_batch(fleet, 1)
+    send_large_batch(fleet, 2)
+    fleet.run(2)
+    fleet.change_isr(1, 1, 2)
+    fleet.change_isr(2, 2, 1)
+    fleet.run(6, replicates=False)
+    assert not fleet.ever_shown
+
+
+def test_a_shutdown_waits_for_a_slow_broker_only_until_it_is_stuck(fleet):
+    answers = []
+    for _ in range(4):
+        send_large_batch(fleet, 0)
+        fleet.do("BROKER HEARTBEAT 0 at=1")
+        fleet.do("BROKER HEARTBEAT 2")
+        answers.append(fleet.do("BROKER HEARTBEAT 1 shutdown=true")["shutdown"])
+        fleet.wait(2)
+    assert answers == [False, False, False, True]

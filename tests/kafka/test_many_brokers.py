@@ -384,14 +384,14 @@ async def test_a_snapshot_request_is_answered_before_the_broker_gives_up(server,
         await budget.wait(budget.CATCHING_UP)
         autojump_clock.jump(0.01)
 
-    async def piece_at(position: int) -> Any:
+    async def piece_at(position: int, broker_id: int = 11) -> Any:
         asked = fetch.FetchSnapshotPartition(
             current_leader_epoch=1,
             snapshot_id=fetch.FetchedSnapshotId(named.end_offset, named.epoch),
             position=position,
         )
         topics = (fetch.FetchSnapshotTopic(translation.METADATA_TOPIC, (asked,)),)
-        request = fetch.FetchSnapshotRequest(replica_id=11, max_bytes=1 << 20, topics=topics)
+        request = fetch.FetchSnapshotRequest(replica_id=broker_id, max_bytes=1 << 20, topics=topics)
         return (await broker.ask(apis.FETCH_SNAPSHOT, 1, request)).topics[0].partitions[0].unaligned_records
 
     await fill(server)
@@ -406,7 +406,7 @@ async def test_a_snapshot_request_is_answered_before_the_broker_gives_up(server,
         with trio.fail_after(1.5):
             first = await piece_at(0)
     assert len(first) == fetches.LATE_PIECE_SIZE
-    assert first + await piece_at(len(first)) == await piece_at(0)
+    assert first + await piece_at(len(first)) == await piece_at(0, broker_id=12)
 
 
 async def test_a_heartbeat_that_cannot_be_committed_is_answered_before_the_broker_disconnects(autojump_clock) -> None:

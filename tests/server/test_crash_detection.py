@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 from contextlib import ExitStack, asynccontextmanager
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import attrs
 import pytest
@@ -283,7 +283,7 @@ async def test_a_probe_counts_only_in_the_leadership_that_started_it(monkeypatch
     cluster, driver, dead = Cluster(), Mock(), set()
     driver.loader.active, driver.environment.now = cluster.active, lambda: cluster.now + trio.current_time()
 
-    async def probe(host, port):
+    async def probe(host, port, timeout_s):
         if dead and not keeps_leading:
             driver.loader.active = None
         return Outcome.REFUSED if dead else Outcome.ACCEPTED
@@ -301,6 +301,24 @@ async def test_a_probe_counts_only_in_the_leadership_that_started_it(monkeypatch
         await trio.sleep(0.1)
         nursery.cancel_scope.cancel()
     assert [session.broker_id for session in cluster.active.sessions.take_crashed()] == ([1] if keeps_leading else [])
+
+
+async def test_a_port_that_answers_after_550_ms_is_watched(monkeypatch, autojump_clock):
+    cluster, driver = Cluster(), Mock()
+    driver.loader.active, driver.environment.now = cluster.active, lambda: cluster.now + trio.current_time()
+
+    async def connect(address):
+        await trio.sleep(0.55)
+
+    distant = MagicMock()
+    distant.__enter__.return_value.connect = connect
+    monkeypatch.setattr(trio.socket, "socket", lambda family: distant)
+
+    detection = CrashDetection(driver, cluster.settings)
+    detection.watch("127.0.0.1:5", lambda: False).note_broker(1, register(cluster, 1, (cluster.new_uuid(),)))
+    with trio.move_on_after(1.5):
+        await detection.run()
+    assert cluster.active.crashes.watched_ports(1)
 
 
 # --- single probes

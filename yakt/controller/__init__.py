@@ -13,6 +13,7 @@ Brokers:
     `registrations`, `heartbeats`, `sessions`: how a broker joins, is fenced and shuts down.
     `crashes`, `handovers`: fencing a crashed broker early, and fencing none if the fault may be the leader's.
     `signs`, `auto_demotion`, `demotion`: brokers that send heartbeats, but do not serve.
+    `downloads`: brokers whose link is too slow for large fetch responses.
 
 Topics and partitions:
     `topics`, `assignments`, `placement`: which partitions exist, and which brokers hold them.

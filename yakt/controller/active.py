@@ -19,6 +19,7 @@ from yakt.controller.crashes import CrashDetector
 from yakt.controller.decide import with_policies
 from yakt.controller.decision import Decision, DecisionContext, QuorumRecords, QuorumView
 from yakt.controller.delta import MetadataDelta
+from yakt.controller.downloads import Response
 from yakt.controller.heartbeats import is_routine, keep_alive, note_contact, open_sessions
 from yakt.controller.idempotency import command_crc, find_first, remember, without_request
 from yakt.controller.image_hashes import ImageHashes
@@ -121,6 +122,7 @@ class ActiveController:
         self.delta.end_offset = next_offset
         jobs = PartitionJobs()
         self._demoter = AutoDemoter(self.delta, settings, self.sessions, jobs, now)
+        self.downloads = self._demoter.detector.downloads
         self._context = DecisionContext(
             settings, self.sessions, new_uuid, random, next_offset, now, now_ms, jobs, self._demoter,
             quorum=quorum, min_isr_changes=MinIsrChanges(last_inherited_offset=next_offset - 1),
@@ -523,6 +525,10 @@ class ActiveController:
         """An observer with this id has asked for the log or a snapshot. If it is a broker, it is not stalled."""
         self.sessions.note_fetch(broker_id, now)
         self._demoter.detector.note_fetch(broker_id, now)
+
+    def stuck_brokers(self, now: Instant) -> dict[int, Response]:
+        """See `Downloads.stuck`."""
+        return self.downloads.stuck(self.sessions.clock(now))
 
     def register_controllers(self, controllers: Iterable[RegisterControllerRecord], now: Instant, now_ms: int) -> None:
         """Register the nodes of the quorum as they describe themselves to their peers, where that is new."""

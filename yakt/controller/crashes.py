@@ -28,6 +28,9 @@ brokers of one address or of the cluster disconnect together, the path to them i
 The evidence can still be wrong: a proxy that carries all connections from and to one broker ends just as that broker
 would. To limit the harm, at most half of the brokers are fenced early within one session timeout.
 
+A distant broker answers late. So a probe waits twice as long as the port's last answer took, and after a failure,
+some probes are *patient*, in case the link has become longer. The others stay short, so that a fault is found soon.
+
 Each leadership has its own detector, which starts without evidence of crashes.
 """
 
@@ -49,12 +52,16 @@ PORTS_MAX = 16
 """A broker that registers more ports than this is not probed."""
 PROBES_MAX = 16
 """How many ports of each state are probed at once. So ports that time out cannot delay the detection of a crash."""
+TIMEOUT_MIN_S, PATIENT_S = 0.5, 2.0
+"""The bounds of a probe's wait. PATIENT_S is what a broker gives its own requests, and lets TCP repeat a lost SYN."""
 RETRY_MIN_S, RETRY_MAX_S = 0.1, 60.0
 """The bounds of the pause between the probes of an UNPROVEN port, which doubles each time."""
 RETRY_KNOWN_MAX_S = 5.0
 """The longest pause for a port that has accepted before, so that a repaired broker soon counts as reachable."""
 STARTING_REFUSALS = 5
 """A broker listens only after it was unfenced, so this many refusals do not count until the port has accepted."""
+LOST_REFUSALS_MAX = 3
+"""A port that has refused still counts as refusing after this many unanswered probes, because links lose packets."""
 REFRESH_MIN_S, REFRESHES_PER_S = 1.0, 50
 """OPEN ports are probed again at most this often: for each port, and for all ports together."""
 SUSPECT_DELAYS_S = (0.02, 0.05, 0.1, 0.25, 0.5)
@@ -102,6 +109,7 @@ class Probe:
     port: int
     state: PortState
     due_at: float
+    timeout_s: float
 
 
 @attrs.define
@@ -119,7 +127,31 @@ class _Port:
     failures: int = 0
     """How many probes in a row have failed while the broker was connected. Any doubt resets the count."""
     is_refusing: bool = False
-    """Whether the last probe was refused, as opposed to unanswered."""
+    """Whether the probes are refused, as opposed to unanswered."""
+    unanswered: int = 0
+    """How many probes in a row were neither accepted nor refused."""
+    round_trip_s: float = 0.0
+    """How long the last answer took."""
+
+    def note_result(self, outcome: Outcome, taken_s: float) -> None:
+        if outcome is Outcome.UNKNOWN:
+            self.unanswered += 1
+            self.is_refusing &= self.unanswered <= LOST_REFUSALS_MAX
+        else:
+            self.unanswered = 0
+            self.is_refusing = outcome is Outcome.REFUSED
+            self.round_trip_s = min(taken_s, PATIENT_S)
+
+    @property
+    def timeout_s(self) -> float:
+        """How long the next probe waits."""
+        usual_s = max(TIMEOUT_MIN_S, min(2 * self.round_trip_s, PATIENT_S))
+        if self.state is PortState.SUSPECT and usual_s > TIMEOUT_MIN_S:
+            return PATIENT_S  # The first probe of a distant port outlasts SUSPECT_DELAYS_S, so it is the only one.
+
+        # A firewall may hide a port of every broker for good. Those must not use up PROBES_MAX.
+        patient_every = 2 if self.is_expected else 4
+        return PATIENT_S if self.unanswered % patient_every == 1 else usual_s
 
 
 @attrs.define
@@ -156,6 +188,7 @@ class CrashDetector:
         self._waiting: dict[Probe, None] = {}
         """The probes that have not started, the oldest first."""
         self._running: Counter[PortState] = Counter()
+        self._started_at: dict[Probe, float] = {}
         self._fenced_at: dict[int, float] = {}
         """When each broker was last fenced early."""
         self.crash_count = 0
@@ -191,6 +224,11 @@ class CrashDetector:
         """The IP address that the heartbeats of an unfenced broker come from; None if none has arrived."""
         broker = self._brokers.get(broker_id)
         return None if broker is None else broker.host
+
+    def round_trip_s(self, broker_id: int) -> float:
+        """How long the broker's slowest port took for its last answer; 0 if none has answered."""
+        broker = self._brokers.get(broker_id)
+        return 0.0 if broker is None else max((port.round_trip_s for port in broker.ports.values()), default=0.0)
 
     # --- events -------------------------------------------------------------------------------------------------------
 
@@ -251,6 +289,7 @@ class CrashDetector:
                 taken.append(probe)
         for probe in taken:
             del self._waiting[probe]
+            self._started_at[probe] = now
         return taken
 
     def note_outcome(self, probe: Probe, outcome: Outcome, now: Instant) -> Verdict | None:
@@ -259,6 +298,7 @@ class CrashDetector:
         if self._running[probe.state] == PROBES_MAX:
             self.deadline = now
         self._running[probe.state] -= 1
+        taken_s = now - self._started_at.pop(probe)
         broker = self._brokers.get(probe.broker_id)
         port = None if broker is None else broker.ports.get(probe.port)
         if broker is None or port is None or port.probe is not probe:
@@ -268,6 +308,8 @@ class CrashDetector:
             return self._note_suspect(broker, port, outcome, now)
         if not self._is_connected(broker.id, broker.epoch):
             return None  # The broker may just have crashed, so this says nothing about the port of the live broker.
+
+        port.note_result(outcome, taken_s)
         if outcome is Outcome.ACCEPTED:
             port.state, port.since, port.retry_s = PortState.OPEN, now, RETRY_MIN_S
             port.has_accepted = port.is_expected = True
@@ -275,8 +317,9 @@ class CrashDetector:
         else:
             port.state = PortState.UNPROVEN
             port.failures += 1
-            port.is_refusing = outcome is Outcome.REFUSED
-            self._schedule(broker, port, now + port.retry_s)
+            # A longer wait is taken from the pause, so that it hardly delays the sign of an unreachable broker.
+            extra_wait_s = max(0.0, taken_s - TIMEOUT_MIN_S)
+            self._schedule(broker, port, now + max(0.0, port.retry_s - extra_wait_s))
             port.retry_s = min(2 * port.retry_s, RETRY_KNOWN_MAX_S if port.is_expected else RETRY_MAX_S)
         return None
 
@@ -332,7 +375,7 @@ class CrashDetector:
         self._called_at = now
 
     def _schedule(self, broker: _Broker, port: _Port, due_at: float) -> None:
-        port.probe = Probe(broker.id, broker.host, port.number, port.state, due_at)
+        port.probe = Probe(broker.id, broker.host, port.number, port.state, due_at, port.timeout_s)
         self._waiting[port.probe] = None
         self.deadline = min(self.deadline, due_at)
 

@@ -18,6 +18,9 @@ reassigned or throttled, or the follower has not yet applied the partition's las
 broker must send a heartbeat, and has CONFIRM_S to rejoin, which a broker that was only paused does. Rejoining any ISR
 ends the sign and clears the reports.
 
+A slow download of metadata (`downloads`) delays the broker's next fetch, and fills the link that its probes and its
+replication use. So no sign starts during one, and the broker's own reports about its followers do not count.
+
 For each sign, an active broker has a `Status`. Every session starts without a sign, and success always leads to CLEAR:
 
     UNPROVEN or CLEAR --- starts to fail ---> SUSPECT --- goes on failing, without an excuse ---> SHOWN
@@ -35,6 +38,7 @@ import attrs
 
 from yakt.controller.crashes import RETRY_KNOWN_MAX_S, CrashDetector
 from yakt.controller.delta import MetadataDelta
+from yakt.controller.downloads import Downloads
 from yakt.controller.sessions import BrokerSession, BrokerSessions
 from yakt.ids import Instant
 from yakt.image.demotion import signs_of, stored_evidence
@@ -47,6 +51,8 @@ FAILURES_MIN = 7
 FAILURES_SUSPECT = 2
 REPORTS_S = 60.0
 CONFIRM_S = 2.0
+REJOIN_ROUND_TRIPS = 8
+"""Added to CONFIRM_S for a distant broker, which has to connect with TLS, log in and fetch before it can rejoin."""
 REJOIN_S = 30.0
 """Takes the place of CONFIRM_S if the reports are from an earlier session, after which the broker has to catch up."""
 _SIGNS = tuple(Sign)
@@ -105,6 +111,7 @@ class SignDetector:
         self._first_reached_at = math.inf
         """When this controller first reached a broker. Until then, its probes may be blocked, and suspect nobody."""
         self.evidence: dict[int, Evidence] = {}
+        self.downloads = Downloads()
 
     def inherit(self, now: Instant) -> None:
         """Take over the reports and signs of the previous controller. The brokers' sessions must be open."""
@@ -138,7 +145,7 @@ class SignDetector:
         keeps_follower = len(before.isr) - len(dropped) > 1
         if not dropped or not keeps_follower or before.adding or before.removing:
             return False
-        if self._state.config(TOPIC_CONFIG, before.topic, _THROTTLED):
+        if self._state.config(TOPIC_CONFIG, before.topic, _THROTTLED) or self.downloads.is_slow(before.leader, clock):
             return False
         is_new = False
         for member in dropped:
@@ -162,10 +169,12 @@ class SignDetector:
         for row, known in brokers:
             session = known.session
             is_late = session.origin is None or clock - session.heartbeat_at > session.length_s / 2
-            self._judge_fetches(known, clock, is_late)
-            self._judge_ports(known, row, crashes, is_excused=is_late or not do_probes_work)
+            is_delayed = is_late or self.downloads.is_slow(row.id, clock)
+            self._judge_fetches(known, clock, is_delayed)
+            self._judge_ports(known, row, crashes, is_excused=is_delayed or not do_probes_work)
             if known.reporters:
-                self._judge_reports(known, clock, is_late)
+                round_trip_s = 0.0 if crashes is None else crashes.round_trip_s(row.id)
+                self._judge_reports(known, clock, is_late, round_trip_s)
             if shown := known.signs_with(Status.SHOWN):
                 dropped_by = known.reporters if Sign.DROPPED in shown else ()
                 found.append(BrokerSigns(row.id, row.epoch, Sign.STALLED in shown, known.unreachable_ports, dropped_by))
@@ -181,10 +190,10 @@ class SignDetector:
         known = self._evidence_of(broker_id, clock)
         return set(Sign) if known is None else set(Sign) - known.signs_with(Status.CLEAR)
 
-    def _judge_fetches(self, known: Evidence, clock: float, is_late: bool) -> None:
+    def _judge_fetches(self, known: Evidence, clock: float, is_delayed: bool) -> None:
         """Move a broker that does not fetch towards *stalled*. Only `note_fetch` moves it back.
 
-        `is_late` says that the broker's heartbeat is overdue, or that this controller has not had one yet.
+        `is_delayed` says that the broker is in a slow download, or that this controller has no recent heartbeat of it.
         """
         fetching = known.fetching
         session_s = known.session.length_s
@@ -193,7 +202,7 @@ class SignDetector:
         # A broker without heartbeats is paused or cut off as a whole, which its session handles. If no broker fetches,
         # the fault is this controller's. Neither says anything about the broker's disk.
         does_nobody_fetch = clock - self._last_fetch_at >= session_s / 2
-        is_excused = is_late or does_nobody_fetch
+        is_excused = is_delayed or does_nobody_fetch
 
         match fetching.status:
             case Status.UNPROVEN | Status.SUSPECT | Status.SHOWN if is_excused:
@@ -244,7 +253,7 @@ class SignDetector:
         else:
             known.listening = Status.UNPROVEN
 
-    def _judge_reports(self, known: Evidence, clock: float, is_late: bool) -> None:
+    def _judge_reports(self, known: Evidence, clock: float, is_late: bool, round_trip_s: float) -> None:
         """Decide whether a broker that leaders have dropped from ISRs gets the sign *dropped*, or is cleared."""
         replicating = known.replicating
         waited_s = clock - replicating.since
@@ -267,8 +276,13 @@ class SignDetector:
             replicating.since = clock
             return
 
-        # UNPROVEN means that the reports may be from before a restart, after which catching up takes longer.
+        if replicating.status is not Status.SHOWN and self.downloads.is_slow(known.session.broker_id, clock):
+            known.replicating = Timed(Status.UNPROVEN, clock)
+            return
+
+        # UNPROVEN means that the broker may have restarted or been in a slow download, so catching up takes longer.
         allowed_s = REJOIN_S if replicating.status is Status.UNPROVEN else CONFIRM_S
+        allowed_s += REJOIN_ROUND_TRIPS * round_trip_s
         has_sent_heartbeat_since = known.session.heartbeat_at > replicating.since
         if waited_s >= allowed_s and has_sent_heartbeat_since:
             replicating.status = Status.SHOWN

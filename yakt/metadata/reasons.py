@@ -45,6 +45,7 @@ class ReasonCode(StrEnum):
     BROKER_STALLED = auto()
     BROKER_UNREACHABLE = auto()
     BROKER_DROPPED = auto()
+    BROKER_LINK_SLOW = auto()
     # Disks
     DISK_HANGS = auto()
     DISK_FULL = auto()

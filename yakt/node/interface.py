@@ -195,10 +195,11 @@ class ScramChallenge(msgspec.Struct, frozen=True, gc=False):
 
 class SharedResult(Generic[T]):
     """A response that many observers may get. The adapter caches its encoded bytes in `encodings`, under its own
-    keys."""
+    keys. `size` counts the bytes of log or snapshot in a cached response."""
 
-    def __init__(self, message: T) -> None:
+    def __init__(self, message: T, size: int = 0) -> None:
         self.message = message
+        self.size = size
         self.encodings: dict[Hashable, bytes] = {}
 
 

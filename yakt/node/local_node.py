@@ -67,7 +67,8 @@ class LocalNode(ReplicaView):
         return [*(budget.Backlog(work, *waiting) for work, waiting in known_here.items()), *others]
 
     def strain(self) -> list[Reason]:
-        return describe_overload(self.backlogs()) + self.driver.faults.troubles() + self.scrubber.troubles()
+        own = describe_overload(self.backlogs()) + self.driver.faults.troubles() + self.scrubber.troubles()
+        return own + self.explainer.stuck_brokers()
 
     def _may_be_joining(self) -> bool:
         """Whether this node's log is empty, and a leader may still tell it that it is not a voter.

@@ -1,7 +1,8 @@
 """Describes the signs of degraded brokers, for HEALTH, EXPLAIN and WHATIF. `yakt.controller.signs` finds them."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
+from yakt.controller.downloads import Response
 from yakt.image.demotion import degraded_brokers, is_demoted
 from yakt.image.state import State
 from yakt.metadata.answers import Pairs
@@ -11,6 +12,8 @@ from yakt.queries.in_words import brokers, numbers
 
 BROKERS_MAX = 5
 """A reply names at most this many brokers. BROKER LIST has the signs of all."""
+SLOW_LINK_TIMEOUT_MS = 15_000
+"""Enough for the batch of a topic with 10,000 partitions at 1 Mbit/s."""
 
 
 def describe_signs(signs: BrokerSigns) -> Iterator[Reason]:
@@ -40,6 +43,28 @@ def degraded_reasons(state: State) -> Iterator[Reason]:
         effect = "it is demoted" if is_demoted(state, signs.id) else "the partitions that it leads may take no writes"
         for found in describe_signs(signs):
             yield Reason(found.code, f"broker {signs.id} {found.text}; {effect}; see EXPLAIN broker/{signs.id}")
+
+
+def describe_stuck(batch: Response) -> str:
+    """Why a broker is stuck (see `yakt.controller.downloads`), and what to do. The text follows the broker's name."""
+    return (
+        f"gets no new metadata: its fetches of the batch at offset {batch.position.offset} keep timing out, so its "
+        f"link seems too slow for {batch.size // 1024:,} KiB at once; set "
+        f"controller.quorum.request.timeout.ms={SLOW_LINK_TIMEOUT_MS} and "
+        f"controller.quorum.fetch.timeout.ms={SLOW_LINK_TIMEOUT_MS} in its properties file, or more if it already has "
+        "that, and restart it"
+    )
+
+
+def stuck_reasons(state: State, stuck: Mapping[int, Response]) -> Iterator[Reason]:
+    """HEALTH's reasons about stuck brokers. A broker fetches before it registers, so it may be unknown."""
+    for node_id in sorted(stuck)[:BROKERS_MAX]:
+        is_controller = state.brokers.get(node_id) is None and state.controllers.get(node_id) is not None
+        kind = "Kafka controller" if is_controller else "broker"
+        yield Reason(ReasonCode.BROKER_LINK_SLOW, f"{kind} {node_id} {describe_stuck(stuck[node_id])}")
+    if len(stuck) > BROKERS_MAX:
+        text = f"{len(stuck)} brokers in all cannot fetch a batch in time: QUORUM SHOW has the lag of each"
+        yield Reason(ReasonCode.BROKER_LINK_SLOW, text)
 
 
 def forecast_warning(state: State) -> Pairs:

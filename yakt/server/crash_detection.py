@@ -15,12 +15,11 @@ import attrs
 import trio
 
 from yakt import budget
-from yakt.controller.crashes import CrashDetector, Outcome, Probe, Verdict
+from yakt.controller.crashes import TIMEOUT_MIN_S, CrashDetector, Outcome, Probe, Verdict
 from yakt.logger import logger
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.replica.driver import Driver
 
-PROBE_TIMEOUT_S = 0.5
 _RECEIVE_ERRORS = {socket.AF_INET: (socket.IPPROTO_IP, 11), socket.AF_INET6: (socket.IPPROTO_IPV6, 25)}
 """Linux's options IP_RECVERR and IPV6_RECVERR, with which a socket keeps ICMP errors in a queue; see ip(7)."""
 
@@ -119,7 +118,7 @@ class CrashDetection:
         outcome = Outcome.UNKNOWN
         try:
             await budget.wait(budget.CONNECTIONS)
-            found = await probe_port(probe.host, probe.port)
+            found = await probe_port(probe.host, probe.port, probe.timeout_s)
             # New clients wait in the same queue, so a broker that has reconnected by now is served first.
             await budget.wait(budget.CONNECTIONS)
             if detector is self._detector():
@@ -145,11 +144,11 @@ def ip_address_of(address: str) -> str | None:
     return str(parsed.ipv4_mapped or parsed) if isinstance(parsed, ipaddress.IPv6Address) else str(parsed)
 
 
-async def probe_port(host: str, port: int) -> Outcome:
+async def probe_port(host: str, port: int, timeout_s: float = TIMEOUT_MIN_S) -> Outcome:
     """Open a TCP connection to an IP address, and close it without sending anything."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        with trio.move_on_after(PROBE_TIMEOUT_S), trio.socket.socket(family) as probe:
+        with trio.move_on_after(timeout_s), trio.socket.socket(family) as probe:
             if sys.platform == "linux":
                 probe.setsockopt(*_RECEIVE_ERRORS[family], 1)
             try:

@@ -53,6 +53,9 @@ class Probes:
     def host_of(self, broker_id):
         return "broker"
 
+    def round_trip_s(self, broker_id):
+        return 0.0
+
     def watched_ports(self, broker_id):
         return [PORT] if broker_id in self.reached and broker_id not in self.failures else []
 

@@ -10,7 +10,8 @@ fetches wait here, and not in the Raft core:
 The two ways have separate time slices, so observers that download the log do not delay those that have caught up. An
 observer that is far behind and has not had its turn within BEHIND_WAIT_S gets an empty response before its request
 would time out, and asks again. Each observer has one request at a time, and sends the next when it has read the
-response, so a slow observer simply gets fewer and larger responses.
+response, so a slow observer simply gets fewer and larger responses. `yakt.controller.downloads` limits their size for a
+broker that does not receive them in time.
 
 A broker that has caught up takes the first way only once. After that, the Kafka listener parks its fetches in
 `yakt.kafka.fan_out`, which needs no task for each broker, and calls `admit` and `respond` here.
@@ -23,12 +24,13 @@ import trio
 from msgspec.structs import replace
 
 from yakt import budget
+from yakt.controller.downloads import SMALL_SIZE, Position, Response
 from yakt.errors import RefusedError
 from yakt.ids import NEVER
 from yakt.node.interface import FETCH_WAIT_MAX_MS, SharedResult, has_news
 from yakt.node.leadership import Leadership
 from yakt.node.observers.catch_up_slots import SLOTS, WAIT_MAX_S, CatchUpSlots
-from yakt.node.observers.shared_responses import SharedResponses
+from yakt.node.observers.shared_responses import Request, SharedResponses
 from yakt.node.replica.driver import Driver
 from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
 from yakt.tasks import start_supervised
@@ -121,7 +123,10 @@ class Observers:
         if (active := driver.loader.active) is not None:
             active.note_observer(now)
             if request.replica is not None:
-                active.note_fetch(request.replica.id, now)
+                broker_id = request.replica.id
+                active.note_fetch(broker_id, now)
+                if broker_id in active.downloads.watched:
+                    active.downloads.note_request(broker_id, _position_of(request), active.sessions.clock(now))
         return driver.core.admit_observer(now, request)
 
     def _park(self, seconds: float) -> budget.Ticket:
@@ -134,7 +139,26 @@ class Observers:
     def respond(self, request: FetchRequest) -> SharedResult[FetchResponse]:
         """See `Observer.respond`."""
         size_max = CROWD_SIZE_MAX if self.count > SLOTS else request.max_bytes
-        return self.current.get(request, self._driver.core, size_max)
+        return self._fit_to_link(self.current, request, size_max)
+
+    def _fit_to_link(self, responses: SharedResponses, request: Request, size_max: int) -> SharedResult[Any]:
+        """The response, within the broker's own limit too. Tools have no node id, and choose their sizes themselves."""
+        driver = self._driver
+        active = driver.loader.active
+        if active is None or request.replica is None:
+            return responses.get(request, driver.core, size_max)
+
+        is_watched = request.replica.id in active.downloads.watched
+        if is_watched:
+            size_max = min(size_max, active.downloads.limit_of(request.replica.id))
+        shared = responses.get(request, driver.core, size_max)
+
+        if is_watched or shared.size > SMALL_SIZE:
+            is_one_batch = isinstance(request, FetchRequest) and len(shared.message.records) == 1
+            clock = active.sessions.clock(driver.environment.now())
+            response = Response(_position_of(request), shared.size, is_one_batch, clock)
+            active.downloads.note_response(request.replica.id, response)
+        return shared
 
     async def _catch_up(
         self, observer: "LogObserver", request: FetchRequest, sent_at: float
@@ -147,7 +171,7 @@ class Observers:
                 await self._wait_for_slot(observer, request.replica.id)
             await budget.wait(budget.CATCHING_UP)
             size_max = CROWD_SIZE_MAX if request.replica is None else self.slots.size_for(observer, request.max_bytes)
-            return self.behind.get(request, core, size_max)
+            return self._fit_to_link(self.behind, request, size_max)
         await budget.wait(budget.FETCHES, is_begun=True)
         return self.current.get_empty(request, core)
 
@@ -193,10 +217,12 @@ class Observers:
         if request.replica is not None:
             self.slots.use(observer)
             if (active := self._driver.loader.active) is not None:
-                active.note_fetch(request.replica.id, self._driver.environment.now())
+                now = self._driver.environment.now()
+                active.note_fetch(request.replica.id, now)
+                active.downloads.note_request(request.replica.id, _position_of(request), active.sessions.clock(now))
         with trio.move_on_at(NEVER if request.replica is None else sent_at + BEHIND_WAIT_S):
             await budget.wait(budget.CATCHING_UP)
-            return self.behind.get(request, self._driver.core, self.slots.size_for(observer, request.max_bytes))
+            return self._fit_to_link(self.behind, request, self.slots.size_for(observer, request.max_bytes))
         await budget.wait(budget.FETCHES, is_begun=True)
         return self.behind.get(request, self._driver.core, LATE_PIECE_SIZE)
 
@@ -225,6 +251,12 @@ class Observers:
             await trio.sleep(KEPT_S)
             self.current.drop_if_unused()
             self.behind.drop_if_unused()
+
+
+def _position_of(request: Request) -> Position:
+    if isinstance(request, FetchRequest):
+        return Position(request.fetch_offset)
+    return Position(request.snapshot_id.offset, request.position)
 
 
 class LogObserver:

@@ -25,8 +25,8 @@ class SharedResponses:
         self._ask_core = ask_core
         self._is_used = False
         self._empty: SharedResult[FetchResponse] | None = None
-        self._kept: dict[Hashable, tuple[SharedResult[Any], int]] = {}
-        """The cached responses and their sizes, by request, oldest first."""
+        self._kept: dict[Hashable, SharedResult[Any]] = {}
+        """The cached responses, by request, oldest first."""
 
     def get(self, request: Request, core: RaftCore, size_max: int) -> SharedResult[Any]:
         """The response to a request that the core has admitted, with the current high watermark.
@@ -42,7 +42,7 @@ class SharedResponses:
         else:
             key = replace(request, replica=None, max_bytes=size_max)
         kept = self._kept.get(key) if committed is not None and request.epoch == core.epoch else None
-        earlier = None if kept is None else kept[0].message
+        earlier = None if kept is None else kept.message
         if isinstance(earlier, FetchResponse) and earlier.high_watermark != committed:
             if not _is_full(earlier):
                 kept = None
@@ -50,7 +50,7 @@ class SharedResponses:
                 return SharedResult(replace(earlier, high_watermark=committed))
         if kept is None:  # The core has noted this fetch already, so it is asked without the replica.
             return self._keep(key, self._ask_core(replace(request, replica=None, max_bytes=size_max)))
-        return kept[0]
+        return kept
 
     def get_empty(self, request: FetchRequest, core: RaftCore) -> SharedResult[FetchResponse]:
         """An empty response to a request that the core has admitted, even if there are records to fetch."""
@@ -75,18 +75,18 @@ class SharedResponses:
 
     def _keep(self, key: Hashable, response: Message) -> SharedResult[Any]:
         assert isinstance(response, FetchResponse | FetchSnapshotResponse)
-        made, size = SharedResult(response), _size_of(response)
+        made = SharedResult(response, _size_of(response))
         self._drop(key)
         if response.error is Error.NONE and (isinstance(response, FetchSnapshotResponse) or not response.snapshot_id):
-            self._kept[key] = made, size
-            self.size += size
+            self._kept[key] = made
+            self.size += made.size
         while self.size > KEPT_BYTES or len(self._kept) > KEPT_RESPONSES:
             self._drop(next(iter(self._kept)))
         return made
 
     def _drop(self, key: Hashable) -> None:
         if key in self._kept:
-            self.size -= self._kept.pop(key)[1]
+            self.size -= self._kept.pop(key).size
 
 
 def _is_full(response: FetchResponse) -> bool:
@@ -101,4 +101,4 @@ def _size_of(response: FetchResponse | FetchSnapshotResponse) -> int:
         assert isinstance(response.data, bytes)
         return len(response.data)
     assert isinstance(response.records, list | tuple)
-    return sum(len(batch.body) for batch in response.records)
+    return sum(batch.size for batch in response.records)

@@ -21,6 +21,7 @@ from yakt.node.replica.driver import Driver
 from yakt.node.snapshots import OwnStore
 from yakt.past.log_rows import describe_offset
 from yakt.queries import explain
+from yakt.queries.degraded import stuck_reasons
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.queries.isr_history import IsrHistory
@@ -70,6 +71,7 @@ class Explainer:
             settings=self.settings if leader is None else attrs.evolve(self.settings, node_id=leader),
             sessions=None if active is None or past is not None else active.sessions,
             crashes=None if active is None or past is not None else active.crashes,
+            stuck={} if active is None or past is not None else active.stuck_brokers(driver.environment.now()),
             now=driver.environment.now(),
             leader="no leader is known here" if leader is None else self._name(leader),
             describe_offset=partial(describe_offset, self.store, image, driver.environment.wall_ms()),
@@ -100,6 +102,13 @@ class Explainer:
         """Return the problems of this node that need an operator, whether or not the quorum works."""
         found = conflicts.describe(self.statistics(), self.driver.environment.peer_address, self.file)
         return found + disk_troubles(self.driver, self.store, self.disk_bytes())
+
+    def stuck_brokers(self) -> list[Reason]:
+        """Return the reasons about brokers that cannot fetch a batch in time. Only the active controller has any."""
+        active = self.driver.loader.active
+        if active is None:
+            return []
+        return list(stuck_reasons(active.image, active.stuck_brokers(self.driver.environment.now())))
 
     def repairing_voters(self) -> Iterator[Reason]:
         """Yield a reason for each voter that looks stopped, but is running and waits for the repair of its log."""

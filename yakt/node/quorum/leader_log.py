@@ -41,6 +41,7 @@ class LeaderLog:
         stepped_down_in = self._explainer.statistics().verdicts.stepped_down_in
         if self._driver.loader.active is not None:
             troubles += degraded_reasons(self._driver.loader.image)
+            troubles += self._explainer.stuck_brokers()
         for trouble in troubles:
             if trouble not in self._troubles:
                 _warn(trouble)

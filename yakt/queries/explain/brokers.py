@@ -50,15 +50,16 @@ def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int
         # A registration that has succeeded since makes the refusal irrelevant.
         refused = None if (known.offset if row is None else row.registered_offset) >= refused.end_offset else refused
     refusal = [] if refused is None else list(_refusal(context, refused))
+    obstacles = [*refusal, *degraded.slow_link(context, broker_id)]
     if row is not None:
-        return list(_registered(state, context, row, refusal))
+        return list(_registered(state, context, row, obstacles))
     holds_replicas = bool(state.partition_table.count_of(broker_id))
-    if closed is None and not refusal and not holds_replicas:
+    if closed is None and not obstacles and not holds_replicas:
         raise errors.unknown_broker(broker_id, state.end_offset, state.broker_ids())
     when = "" if closed is None else f": it was unregistered {context.describe_offset(closed.offset)}"
     advice = [Finding(f"Broker {broker_id} is not registered{when}."), *before_starting(state, context, broker_id)]
-    advice += [*refusal, *_replicas(state, context, broker_id)]
-    if not refusal:
+    advice += [*obstacles, *_replicas(state, context, broker_id)]
+    if not obstacles:
         advice += registering(state, context, broker_id)
     if holds_replicas and not may_be_revived_by_hand(state, broker_id):
         advice += [
@@ -81,7 +82,7 @@ def _refusal(context: ExplainContext, refused: RefusedBroker) -> Iterator[Advice
 
 
 def _registered(
-    state: MetadataImage, context: ExplainContext, row: BrokerRow, refusal: list[Advice]
+    state: MetadataImage, context: ExplainContext, row: BrokerRow, obstacles: list[Advice]
 ) -> Iterator[Advice]:
     point = row.end_points[0] if row.end_points else None
     address = f"{point.host}:{point.port}" if point is not None else "no address"
@@ -97,7 +98,12 @@ def _registered(
         yield Finding(f"{name} is in controlled shutdown: it may stop once it leads no partition.")
         since = f"The shutdown started {changed}."
     else:
-        condition = ": it can lead partitions and be in sync" if signs_of(state, row.id) is None else ", but degraded"
+        if signs_of(state, row.id) is not None:
+            condition = ", but degraded"
+        elif row.id in context.stuck:
+            condition = ", but its metadata is out of date"
+        else:
+            condition = ": it can lead partitions and be in sync"
         yield Finding(f"{name} is alive{condition}.")
         since = f"Its registration last changed {changed}."
     if context.has_log:
@@ -107,8 +113,8 @@ def _registered(
                 yield Finding(f"It was demoted {context.describe_offset(config.offset)}.")
     if row.fenced:
         yield from before_starting(state, context, row.id)
-    yield from refusal
-    if row.fenced and not refusal:
+    yield from obstacles
+    if row.fenced and not obstacles:
         yield from unfencing(state, context, row)
     yield from degraded.of_broker(state, context, row)
     if row.is_cordoned:

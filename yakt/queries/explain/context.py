@@ -6,6 +6,7 @@ from typing import ClassVar, Protocol
 import msgspec
 
 from yakt.controller.crashes import CrashDetector
+from yakt.controller.downloads import Response
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.image.access import UNRESTRICTED, Viewer
@@ -80,6 +81,8 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     replica_logs: ReplicaLogs | None = None
     """What the replicas of that partition have reported. None except with `--bootstrap-server`."""
     refused: Mapping[int, RefusedBroker] = {}
+    stuck: Mapping[int, Response] = {}
+    """The brokers that cannot fetch a batch in time. Only the leader knows them."""
     crashes: CrashDetector | None = None
     """None unless this node leads, and detects the crashes of brokers."""
 

@@ -11,7 +11,7 @@ from yakt.image.image import MetadataImage
 from yakt.metadata.demotion import DEMOTED, Demotion, Sign
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BrokerRow, BrokerSigns, PartitionRow
-from yakt.queries.degraded import describe_signs
+from yakt.queries.degraded import describe_signs, describe_stuck
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration
 from yakt.queries.explain.context import ExplainContext
 from yakt.queries.explain.names import first_names, partition_names
@@ -38,6 +38,8 @@ def of_partition(state: MetadataImage, context: ExplainContext, row: PartitionRo
     """The degraded replicas of a partition that has a leader. Yields nothing if no replica is suspected."""
     if not context.sees_brokers:
         return
+    for member in row.replicas:
+        yield from slow_link(context, member)
     degraded = [signs for member in row.replicas if (signs := signs_of(state, member)) is not None]
     for signs in degraded:
         yield from _signs(signs)
@@ -48,6 +50,13 @@ def of_partition(state: MetadataImage, context: ExplainContext, row: PartitionRo
     if not degraded and _is_alone(row) and (followers := _lost_followers(state, row.leader)):
         yield _isolation(row.leader, followers)
         yield Lookup(f"EXPLAIN broker/{row.leader}")
+
+
+def slow_link(context: ExplainContext, broker_id: int) -> Iterator[Finding]:
+    """What to do if the broker cannot fetch a batch in time; nothing otherwise."""
+    if (batch := context.stuck.get(broker_id)) is not None:
+        yield Finding(f"Broker {broker_id} {describe_stuck(batch)}.")
+        yield Finding("Until then, it does not know of later topics and leaders, even where it is listed as in sync.")
 
 
 def _signs(signs: BrokerSigns) -> Iterator[Finding]:
