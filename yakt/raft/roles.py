@@ -153,6 +153,8 @@ class ReplicaProgress:
     end_offset: Offset = Offset(-1)
     """The replica has acknowledged all records below as durable; -1: it has not fetched yet. It never decreases."""
     last_fetch: Instant = Instant(-inf)
+    voter_since: Instant = Instant(-inf)
+    """When this leader was elected, or added the replica to the voters."""
     last_caught_up: Instant = Instant(-inf)
     """When the replica last had the whole log, as Kafka's DescribeQuorum reports it."""
     log_end_at_last_fetch: Offset = Offset(-1)

@@ -155,7 +155,7 @@ def become_leader(quorum: Quorum, effects: Effects) -> None:
     quorum.fast_election_round = 0
     leader = Leader(
         epoch_start_offset=start,
-        followers={voter: ReplicaProgress() for voter in quorum.voters.others},
+        followers={voter: ReplicaProgress(voter_since=now) for voter in quorum.voters.others},
         check_quorum_deadline=quorum.check_quorum_deadline(now),
         begin_at=now,
     )

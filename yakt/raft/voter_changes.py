@@ -137,7 +137,9 @@ def obstacle_to_removing(quorum: Quorum, voter: ReplicaKey, now: Instant) -> Obs
         return Obstacle.LAST_VOTER
     oldest = now - quorum.config.check_quorum_timeout
     fetching = {one for one, progress in leader.followers.items() if progress.last_fetch >= oldest}
-    alive = (fetching - quorum.unreachable) | {quorum.me.id}
+    # Just after an election or an addition, a connected voter may not have fetched yet. The roll call waits for it.
+    expected = {one for one, progress in leader.followers.items() if progress.voter_since >= oldest} & quorum.linked
+    alive = ((fetching | expected) - quorum.unreachable) | {quorum.me.id}
     if len(alive.intersection(remaining)) <= len(remaining) // 2:
         return Obstacle.NO_MAJORITY
     return None
@@ -221,7 +223,9 @@ def _append(quorum: Quorum, effects: Effects, leader: Leader, voters: tuple[Vote
     level = () if quorum.voters.kraft_version else (KRaftVersion(1),)
     voter_records.append_records(quorum, effects, leader, (*level, changed))
     # What an observer has acknowledged does not count: unlike a voter, it may fetch before its records are durable.
-    leader.followers = {one: leader.followers.get(one) or ReplicaProgress() for one in quorum.voters.others}
+    leader.followers = {
+        one: leader.followers.get(one) or ReplicaProgress(voter_since=effects.now) for one in quorum.voters.others
+    }
     leader.fetched.intersection_update(quorum.voters.others)
     if leader.transfer is not None and leader.transfer.to not in leader.followers:
         leader.transfer = None
