@@ -40,6 +40,7 @@ class Node:
         self.me = me
         self.events: list[tuple[Any, ...]] = []
         self.turns = 0
+        self.round_trips: dict[NodeId, float] = {}
         self.replies: list[Callable[[ForwardResponse], None]] = []
         members = {NodeId(node): dial for node, dial in dials.items()}
         self.links = Links(me, members, self, random=lambda: 0.5, security=security)
@@ -57,6 +58,9 @@ class Node:
 
     def bytes_arrived(self, source: NodeId) -> None:
         pass
+
+    def round_trip_measured(self, peer: NodeId, seconds: float) -> None:
+        self.round_trips[peer] = seconds
 
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         self.events.append(("link opened", peer, recognized_as_voter))

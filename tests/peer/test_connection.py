@@ -60,7 +60,7 @@ class Side:
         return [one for one in self.heard if one is not None]
 
 
-def side(stream: trio.abc.Stream, *, dialled: bool, limits: ConnectionLimits = DEFAULT_LIMITS) -> Side:
+def side(stream: trio.abc.Stream, *, dialled: bool, limits: ConnectionLimits = DEFAULT_LIMITS, **more) -> Side:
     heard: list[tuple[PeerMessage, int] | None] = []
     connection = PeerConnection(
         stream,
@@ -71,6 +71,7 @@ def side(stream: trio.abc.Stream, *, dialled: bool, limits: ConnectionLimits = D
         limits=limits,
         receive=lambda _connection, message, correlation: heard.append((message, correlation)),
         turn_ended=lambda: heard.append(None),
+        **more,
     )
     return Side(connection, heard)
 
@@ -403,3 +404,25 @@ async def test_a_connection_reset_is_the_reason_given() -> None:
             await trio.lowlevel.wait_readable(there.socket)
             assert not answerer.connection.send_request(ASK, 1)
             assert "cannot send" in await answerer.connection.run()
+
+
+async def test_round_trips_are_measured_once_a_second_even_after_a_dropped_answer(autojump_clock):
+    here, there = trio.testing.memory_stream_pair()
+    measured, sent_at = [], []
+    asker = side(there, dialled=True, round_trip_measured=lambda _, seconds: measured.append(seconds))
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(asker.connection.run)
+        delays = [0.3, 0.1, 0.1, 2.0, None, 0.2]
+        while delays:
+            ping = codec.decode((await here.receive_some())[4:], 1)
+            delay = 0.001
+            if ping.correlation:  # The pings after a silence are answered at once, and are no measurements.
+                sent_at.append(trio.current_time())
+                delay = delays.pop(0)
+            if delay is not None:
+                await trio.sleep(delay)
+                await here.send_all(frame(PeerApi.PING, PingResponse(), ping.correlation))
+        await trio.testing.wait_all_tasks_blocked()
+        nursery.cancel_scope.cancel()
+    assert measured == pytest.approx([0.3, 0.1, 0.1, 2.0, 0.2])
+    assert sent_at == pytest.approx([0, 0.3, 0.4, 1.4, 3.4, 13.4])

@@ -17,6 +17,10 @@ Time and messages. They stay on the link until they are delivered, except during
     drop 1 -> 2 / drop all         lose them
     copy 1 -> 2 as NAME            remember the first message on that link; `replay NAME` delivers it (again)
     cut 1 -> 2 / cut 1 - 2         lose all further messages there (both ways); `heal` ends this for all links
+    distance 1 - 2 80ms            the round trip of that link during `run`, which both nodes measure three times
+    distance all 80ms              the same for all links
+    ping 1 -> 2 900ms              node 1 measures this round trip once; the link stays as it is
+    unmeasuring 1                  node 1 measures nothing, and so follows the rules of release 0.7.0
     flush 1                        all that node 1 has written becomes durable
 
 What happens to nodes:
@@ -76,6 +80,7 @@ from yakt.batch import ControlRecord, Endpoint, KRaftVersion, LeaderChange, Reco
 from yakt.ids import NEVER, ZERO_UUID, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.raft import invariants, messages, voter_changes
 from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState, RaftConfig, RaftCore
+from yakt.raft.distances import SAMPLES
 from yakt.raft.effects import (
     Append,
     ChangeLeader,
@@ -110,6 +115,7 @@ from yakt.raft.events import (
     ReadRequested,
     Received,
     RemoveVoterRequested,
+    RoundTripMeasured,
     ShutdownRequested,
     SnapshotChecked,
     SnapshotCreated,
@@ -222,6 +228,7 @@ class Node:
     configured: tuple[NodeId, ...] = ()
     """The voters in its configuration, if they are not those of the cluster."""
     hangs: bool = False
+    measures: bool = True
     kept: Disk | None = None
     roll_call: voter_changes.RollCall | None = None
 
@@ -239,6 +246,7 @@ class ScriptedCluster:
         self.config = RaftConfig()
         self.links: dict[tuple[Source, Source], deque[tuple[Message, int]]] = defaultdict(deque)
         self.cuts: set[tuple[Source, Source]] = set()
+        self.delays: dict[tuple[Source, Source], float] = defaultdict(lambda: 0.001)
         self.copies: dict[str, tuple[Source, Source, Message, int]] = {}
         self.committed: dict[tuple[Uuid, Offset], Epoch] | None = {}
         """The epoch of each committed batch, by history and base offset. None if they may differ."""
@@ -414,6 +422,20 @@ class ScriptedCluster:
 
     def do_heal(self) -> None:
         self.cuts.clear()
+
+    def do_distance(self, *words: str) -> None:
+        *link, round_trip = words
+        ends = list(self.nodes.values()) if link == ["all"] else [self._node(link[0]), self._node(link[2])]
+        for node, other in itertools.permutations(ends, 2):
+            self.delays[node.id, other.id] = _seconds(round_trip) / 2
+            for _ in range(SAMPLES if node.measures else 0):
+                self._step(node, RoundTripMeasured(other.id, _seconds(round_trip)))
+
+    def do_ping(self, source: str, _: str, to: str, round_trip: str) -> None:
+        self._step(self._node(source), RoundTripMeasured(NodeId(int(to)), _seconds(round_trip)))
+
+    def do_unmeasuring(self, number: str) -> None:
+        self._node(number).measures = False
 
     def do_flush(self, number: str) -> None:
         node = self._node(number)
@@ -836,7 +858,7 @@ class ScriptedCluster:
                 self._hand_over(source, to, message, correlation)
 
         assert self.arrivals is not None
-        heapq.heappush(self.arrivals, (Instant(self.now + 0.001), next(self.counter), act))
+        heapq.heappush(self.arrivals, (Instant(self.now + self.delays[source, to]), next(self.counter), act))
 
     def _hand_over(self, source: Source, to: Source, message: Message, correlation: int) -> None:
         if (source, to) in self.cuts:

@@ -113,6 +113,7 @@ class MetricsPage(Collector):
     def collect(self) -> Iterator[Metric]:
         """YAKt's own metrics."""
         yield from self._quorum()
+        yield from self._round_trips()
         yield from self._load()
         yield from self._disk()
         yield from self._certificate()
@@ -208,6 +209,16 @@ class MetricsPage(Collector):
                 "Histogram of the time from proposal to commit on the active controller, in seconds.",
                 view,
             )
+
+    def _round_trips(self) -> Iterator[Metric]:
+        round_trips = GaugeMetricFamily(
+            "yakt_quorum_round_trip_seconds",
+            "Round trip from this node to each connected node: the shortest of the last three pings.",
+            labels=["peer"],
+        )
+        for peer, seconds in self._service.progress().round_trips.items():
+            round_trips.add_metric([str(peer)], seconds)
+        yield round_trips
 
     def _load(self) -> Iterator[Metric]:
         waiting = GaugeMetricFamily(

@@ -34,6 +34,7 @@ class ReasonCode(StrEnum):
     VOTER_BEHIND = auto()
     VOTER_FELL_BACK = auto()
     VOTERS_UNLINKED = auto()
+    LINK_TOO_SLOW = auto()
     VOTER_OTHER_DISK = auto()
     VOTER_ABSTAINS = auto()
     VOTER_NOT_COUNTED = auto()

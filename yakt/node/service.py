@@ -14,7 +14,7 @@ from yakt.metadata.commands import AddVoter
 from yakt.metadata.entities import Entity
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.records import UserScramCredentialRecord
-from yakt.metadata.request import Request
+from yakt.metadata.request import Options, Request
 from yakt.node import admin
 from yakt.node.interface import ScramChallenge
 from yakt.node.local_node import LocalNode
@@ -43,7 +43,8 @@ class NodeService(ReadService):
         node.driver.loader.on_applied = self.note_applied
 
     async def _voter_reports(self) -> Reports | None:
-        found = await quorum_commands.quorum_health(self.node, trio.current_time() + admin.HEALTH_S)
+        wait_s = min(quorum_commands.wait_for_leader_s(self.node), Options().timeout_ms / 2000)
+        found = await quorum_commands.quorum_health(self.node, trio.current_time() + wait_s)
         if found is None:
             return None
         return {
@@ -60,9 +61,9 @@ class NodeService(ReadService):
                 if (explained := await self._ask_leader_to_explain(request, broker)) is not None:
                     return explained
             case queries.Explain(subject=None, at=None):
-                return await quorum_commands.explain_write(node)
+                return await quorum_commands.explain_write(node, request.options)
             case queries.ShowHealth(voter=as_voter):
-                return await quorum_commands.show_health(node, viewer, as_voter=as_voter)
+                return await quorum_commands.show_health(node, viewer, request.options, as_voter=as_voter)
             case queries.ShowQuorum():
                 return await quorum_commands.show_quorum(node, request)
             case queries.ShowFigures(history=history):
@@ -80,7 +81,8 @@ class NodeService(ReadService):
 
     async def _ask_leader_to_explain(self, request: Request, broker: Entity) -> Answer | None:
         """The leader's explanation, or None if this node must answer: EXPLAIN must also work without a leader."""
-        with trio.move_on_after(min(admin.HEALTH_S, request.options.timeout_ms / 2000)), suppress(RefusedError):
+        wait_s = min(quorum_commands.wait_for_leader_s(self.node), request.options.timeout_ms / 2000)
+        with trio.move_on_after(wait_s), suppress(RefusedError):
             result = await self.node.leadership.ask(request)
             # A leader of release 0.3.0 treats every forwarded EXPLAIN as EXPLAIN write.
             if isinstance(result, Answer) and str(result.rows[0].pairs["text"]).startswith(f"Broker {broker.name} "):

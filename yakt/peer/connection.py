@@ -1,9 +1,10 @@
 """One connection between two nodes: the exchange of hellos, then a reading, a writing and a watching task in one
-nursery.
+nursery. A fourth task may measure the round trip.
 
 The connection knows frames, timeouts and silence. What the messages mean is up to the functions it hands them to.
 """
 
+import itertools
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
@@ -16,6 +17,7 @@ from yakt.peer import codec
 from yakt.peer.direct import direct_write, receiver
 from yakt.peer.messages import Identity, PeerMessage, PeerRequest, PeerResponse, PingRequest, PingResponse, Welcome
 from yakt.peer.outbox import Outbox
+from yakt.raft.distances import PING_EVERY_S, SAMPLES
 from yakt.wire.frame import FrameDecoder
 
 T = TypeVar("T")
@@ -24,6 +26,8 @@ UNANSWERED_MAX = 65536
 """How many requests of one peer may wait for their responses; beyond that, the oldest is never answered."""
 PROBE_CORRELATION = 1
 """The correlation id of the Ping that `probe` sends. A Ping after a silence has the id 0."""
+MEASURING_CORRELATION = 2
+"""The correlation id of the Pings that measure the round trip. Only one of them is in flight at a time."""
 
 
 @attrs.frozen(kw_only=True)
@@ -49,7 +53,8 @@ class PeerConnection:
 
     If `dialled`, this node opened the connection, so it sends requests over it and receives responses; otherwise the
     reverse. Pings go both ways. `receive` is called with each message and its correlation id, `turn_ended` after all
-    the messages that one read has brought. `bytes_arrived` is called if a read has ended inside a response.
+    the messages that one read has brought. `bytes_arrived` is called if a read has ended inside a response. If
+    `round_trip_measured` is given, the peer is pinged once a second, and it is called with each result.
     """
 
     def __init__(
@@ -64,6 +69,7 @@ class PeerConnection:
         receive: Callable[["PeerConnection", PeerMessage, int], None],
         turn_ended: Callable[[], None],
         bytes_arrived: Callable[[NodeId], None] = lambda _: None,
+        round_trip_measured: Callable[[NodeId, float], None] | None = None,
     ) -> None:
         self.peer = peer
         self.dialled = dialled
@@ -76,6 +82,8 @@ class PeerConnection:
         self._receive = receive
         self._turn_ended = turn_ended
         self._bytes_arrived = bytes_arrived
+        self._round_trip_measured = round_trip_measured
+        self._ping_answered = trio.Event()
         self._outbox = Outbox(limits.outbox_bytes_max, direct_write(stream))
         self._outbox_filled = trio.Event()
         self._scope = trio.CancelScope()
@@ -136,6 +144,7 @@ class PeerConnection:
                 connection.start_soon(self._run_part, self._read)
                 connection.start_soon(self._run_part, self._write)
                 connection.start_soon(self._run_part, self._watch)
+                connection.start_soon(self._run_part, self._measure)
         if self.reason is None:  # cancelled by the caller
             self.reason = "stopped"
         return self.reason
@@ -179,6 +188,8 @@ class PeerConnection:
             elif frame.correlation == PROBE_CORRELATION and self._on_probe_answered is not None:
                 on_answer, self._on_probe_answered = self._on_probe_answered, None
                 on_answer()
+            elif frame.correlation == MEASURING_CORRELATION:
+                self._ping_answered.set()
             return  # the time at which a response came is noted already
         if codec.is_request(message) is self.dialled:
             raise RemoteProtocolError(f"{type(message).__name__} was sent in the wrong direction")
@@ -216,6 +227,23 @@ class PeerConnection:
             await trio.sleep_until(pinged + self._limits.silence_timeout_s - self._limits.ping_after_s)
             if self._heard == heard_before:
                 self.close(f"the peer was silent for {self._limits.silence_timeout_s:g} s")
+
+    async def _measure(self) -> None:
+        if self._round_trip_measured is None:
+            return
+        for number in itertools.count(1):
+            sent_at = trio.current_time()
+            self._ping_answered = trio.Event()
+            if self.send_request(PingRequest(), MEASURING_CORRELATION):
+                # A peer whose queue is full drops its answer. That must not end the measurements for good.
+                with trio.move_on_after(self._limits.silence_timeout_s):
+                    await self._ping_answered.wait()
+                    self._round_trip_measured(self.node, self._heard - sent_at)
+                    self._turn_ended()
+
+            # The first pings follow one another at once, because a node that has just started may be slow to answer.
+            if number >= SAMPLES:
+                await trio.sleep_until(sent_at + PING_EVERY_S)
 
 
 async def send_hello(stream: trio.abc.Stream, hello: Identity | Welcome) -> None:

@@ -45,6 +45,9 @@ class PeerEvents(Protocol):
     def bytes_arrived(self, source: NodeId) -> None:
         """A part of a response of `source` has arrived, and the rest has not."""
 
+    def round_trip_measured(self, peer: NodeId, seconds: float) -> None:
+        """`peer` has answered a ping after this time."""
+
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         """Requests to `peer` can be sent. `recognized_as_voter`: it counts this node as a voter."""
 
@@ -117,6 +120,8 @@ class LocalEnd(HelloEnd):
     def connection(
         self, stream: trio.abc.Stream, peer: Identity, protocol: int, *, dialled: bool, recognizes_peer: bool
     ) -> PeerConnection:
+        # One of the two connections is enough. An observer is not dialled, so it has only the accepted one.
+        measures = dialled or not self.members.get(peer.node_id, KnownNode()).is_named
         return PeerConnection(
             stream,
             peer,
@@ -127,6 +132,7 @@ class LocalEnd(HelloEnd):
             receive=self._receive,
             turn_ended=self.events.turn_ended,
             bytes_arrived=self.events.bytes_arrived,
+            round_trip_measured=self.events.round_trip_measured if measures else None,
         )
 
     def _receive(self, connection: PeerConnection, message: PeerMessage, correlation: int) -> None:

@@ -124,7 +124,7 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PingRequest(msgspec.Struct, frozen=True):
-    """Sent by either side of a connection that has been silent for some time, to see whether the other is alive."""
+    """Sent by either side, to measure the round trip, or to see after a silence whether the other is alive."""
 
 
 class PingResponse(msgspec.Struct, frozen=True):

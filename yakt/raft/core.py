@@ -19,7 +19,8 @@ Where to read on:
 3. One module for each exchange of messages, with both of its ends: `vote`, `quorum_epoch`, `fetch` (with
    `parked_fetches`), `fetch_snapshot`, `reads`. Then `leadership_transfer`, `voter_records` and `voter_changes`.
 4. `quorum`, `log`, `voters`: the state that all of these share.
-5. What Raft does not provide for: `trust` (restored and lost disks), `slow_disk` and `pace`.
+5. What Raft does not provide for: `trust` (restored and lost disks), `slow_disk` and `pace`, and for long links
+   `distances` and `precedence`.
 
 `tests/raft/testdata` has transcripts of elections, diverging logs and more.
 """
@@ -45,6 +46,7 @@ from yakt.raft import (
     voter_changes,
     voter_records,
 )
+from yakt.raft.distances import Distances
 from yakt.raft.effects import Append, ChangeVoters, Commit, Effect, Effects
 from yakt.raft.events import (
     AddVoterRequested,
@@ -64,6 +66,7 @@ from yakt.raft.events import (
     Received,
     RemoveVoterRequested,
     RoomChanged,
+    RoundTripMeasured,
     ShutdownRequested,
     SnapshotChecked,
     SnapshotCreated,
@@ -173,6 +176,7 @@ class RaftCore:
             high_watermark=max(log.committed_offset, raft_log.start_offset if newest is None else newest.offset),
             trust=Trust(me, voter_set, raft_log, config.observers_max, log.lineage_id, named),
             pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
+            distances=Distances(me.id, voter_set.ids, config.timeouts),
             fetch_bytes=config.fetch_bytes,
             correlation=int(chance * 2**30),
             mark=1 + int(chance * 2**52),
@@ -282,6 +286,7 @@ class RaftCore:
         # Which peers are distrusted depends on the voters' disks, and on whether this node has a log to protect.
         if voters.record is not voters_before:
             effects.add(ChangeVoters())
+            quorum.distances.on_voters(voters.ids)
             quorum.trust.judge_peers()
         elif had_log != (log.end_offset > 0):
             quorum.trust.judge_peers()
@@ -322,6 +327,9 @@ class RaftCore:
             case BytesArrived(source=peer):
                 if peer not in quorum.trust.distrusted:
                     fetch.on_bytes_arrived(quorum, effects, peer)
+            case RoundTripMeasured(peer=peer, seconds=seconds):
+                quorum.distances.on_voters(quorum.voters.ids)  # A static quorum's voters change without a record.
+                quorum.distances.on_measured(effects.now, peer, seconds)
             case ProbeStarted():
                 quorum.pace.is_probing = True
             case RoomChanged(has_room=has_room):
@@ -495,7 +503,7 @@ class RaftCore:
     def _wait_for_next_leader(self, now: Instant, follower: Follower) -> None:
         """The leader is gone, and this node cannot stand for election. If it is merely shutting down, it only waits."""
         quorum = self.quorum
-        follower.deadline = quorum.fetch_deadline(now)
+        follower.deadline = quorum.fetch_deadline(now, follower.leader_id)
 
         if not quorum.may_stand:
             # A new leader announces itself to voters only. So an observer gives up its requests to the old leader, and
@@ -622,6 +630,7 @@ class RaftCore:
         quorum = self.quorum
         quorum.unreachable.discard(peer)
         quorum.linked.add(peer)
+        quorum.distances.on_connected(peer)
         if not recognized_as_voter and quorum.is_voter:
             quorum.trust.on_not_recognized(effects, peer)
             if not self.is_voter:
@@ -654,6 +663,7 @@ class RaftCore:
             return  # This node sends no requests to an outside observer.
         quorum.unreachable.add(source)
         quorum.linked.discard(source)
+        quorum.distances.on_disconnected(source)
 
         if isinstance(role, Prospective | Candidate) and quorum.is_elected_by(role.granted):
             vote.count_votes(quorum, effects)  # The votes did not count while a restored node was connected.

@@ -76,6 +76,13 @@ class BytesArrived(msgspec.Struct, frozen=True):
     source: NodeId
 
 
+class RoundTripMeasured(msgspec.Struct, frozen=True):
+    """`peer` has answered a ping after `seconds` (see `yakt.raft.distances`)."""
+
+    peer: NodeId
+    seconds: float
+
+
 class ProbeStarted(msgspec.Struct, frozen=True):
     """A sync has started only to test whether the disk works, as there is nothing to flush. `Flushed` will follow."""
 
@@ -206,6 +213,7 @@ RareEvent: TypeAlias = (
     | LinkOpened
     | LinkLost
     | BytesArrived
+    | RoundTripMeasured
     | ProbeStarted
     | RoomChanged
     | FileChanged

@@ -29,7 +29,7 @@ from yakt.raft.messages import (
     FetchSnapshotResponse,
     LogRange,
 )
-from yakt.raft.quorum import Quorum
+from yakt.raft.quorum import Contest, Quorum
 from yakt.raft.roles import (
     Follower,
     InflightFetch,
@@ -74,7 +74,7 @@ def send_request(quorum: Quorum, effects: Effects, role: Follower | Unattached) 
     if isinstance(role, Follower):
         role.is_receiving = False
     role.inflight = InflightFetch(to, correlation, request)
-    role.request_at = Instant(effects.now + quorum.config.request_timeout)
+    role.request_at = Instant(effects.now + quorum.distances.timeouts_with(to).request)
     effects.add(Send(to, request, correlation))
 
 
@@ -111,11 +111,13 @@ def repeat_request(quorum: Quorum, effects: Effects, role: Follower, inflight: I
 
     If the response has begun to arrive, the leader must not queue it a second time.
     """
-    role.request_at = Instant(effects.now + quorum.config.request_timeout)
     if role.is_receiving:
+        # A keep-alive awaits no response, so its interval does not depend on the round trip.
+        role.request_at = Instant(effects.now + quorum.config.request_timeout)
         quorum.fetch_bytes = min(quorum.fetch_bytes, max(quorum.fetch_bytes // 2, quorum.config.fetch_bytes_min))
         effects.add(Send(inflight.to, _request(quorum, role, 0, FetcherState.RECEIVING), 0))
     else:
+        role.request_at = Instant(effects.now + quorum.distances.timeouts_with(inflight.to).request)
         effects.add(Send(inflight.to, inflight.request, inflight.correlation))
 
 
@@ -124,6 +126,8 @@ def on_bytes_arrived(quorum: Quorum, effects: Effects, source: NodeId) -> None:
     role = quorum.role
     if isinstance(role, Follower) and role.leader_id == source and role.inflight is not None:
         role.is_receiving = True
+        # Pings wait behind large responses, so the leader may not know that the link is slow. Keep-alives are due soon.
+        role.request_at = min(role.request_at, Instant(effects.now + quorum.config.request_timeout))
         confirm_leader(quorum, effects, role)
 
 
@@ -284,8 +288,10 @@ def confirm_leader(quorum: Quorum, effects: Effects, role: Follower) -> None:
     """A fetch has succeeded, so the leader is alive: restart the fetch timer."""
     if role.has_leader_resigned:
         return
-    role.deadline = quorum.fetch_deadline(effects.now)
-    role.leader_contact = LeaderContact.CONFIRMED
+    role.deadline = quorum.fetch_deadline(effects.now, role.leader_id)
+    if role.leader_contact is not LeaderContact.CONFIRMED:
+        role.leader_contact = LeaderContact.CONFIRMED
+        quorum.contest = Contest()
     quorum.fast_election_round = 0
 
 

@@ -32,7 +32,7 @@ def send_request(quorum: Quorum, effects: Effects, role: Follower) -> None:
     )
     correlation = quorum.next_correlation()
     role.inflight, role.is_receiving = InflightFetch(role.leader_id, correlation, request), False
-    role.request_at = Instant(effects.now + quorum.config.request_timeout)
+    role.request_at = Instant(effects.now + quorum.distances.timeouts_with(role.leader_id).request)
     effects.add(Send(role.leader_id, request, correlation))
 
 

@@ -18,7 +18,7 @@ def begin(quorum: Quorum, effects: Effects, leader: Leader, to: NodeId | None) -
         to = next(iter(quorum.rank_successors(leader)), None)
     if to is None or to not in leader.followers:
         return
-    timeout = quorum.config.fetch_timeout
+    timeout = quorum.timeouts.fetch
     leader.transfer = LeadershipTransfer(to, Instant(effects.now + timeout), Instant(effects.now + timeout / 2))
     advance(quorum, effects, leader)
 

@@ -9,6 +9,7 @@ import msgspec
 
 from yakt.batch import ControlRecord, Endpoint, LeaderChange, RecordBatch
 from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey
+from yakt.raft.distances import NOTICEABLE_S, Distances, Timeouts
 from yakt.raft.effects import Commit, Effects
 from yakt.raft.log import RaftLog
 from yakt.raft.messages import FetcherState
@@ -30,7 +31,8 @@ CORRELATION_MAX = 2**31 - 1
 class RaftConfig:
     """The timeouts and limits of the core.
 
-    Times are in seconds, sizes in bytes. The two timeouts come from the configuration's table `[quorum]`.
+    Times are in seconds, sizes in bytes. The two timeouts come from the configuration's table `[quorum]`. On long
+    links, `yakt.raft.distances` makes them longer.
     """
 
     election_timeout: float = 0.3
@@ -89,6 +91,16 @@ class RaftConfig:
         """Vote and EndQuorumEpoch requests are repeated after this time."""
         return self.election_timeout / 3
 
+    @property
+    def timeouts(self) -> Timeouts:
+        """The timeouts on short links."""
+        return Timeouts(
+            election=self.election_timeout,
+            fetch=self.fetch_timeout,
+            request=self.request_timeout,
+            check_quorum=self.check_quorum_timeout,
+        )
+
 
 class ElectionState(msgspec.Struct, frozen=True):
     """The contents of quorum-state: the epoch, its leader if known, and this node's vote in it, if any."""
@@ -123,6 +135,26 @@ class ReadTickets:
         return self.asked > self.confirmed
 
 
+@attrs.define
+class Contest:
+    """What this node remembers about the succession of the current epoch's leader (see `yakt.raft.precedence`).
+
+    It is forgotten in the next epoch, and when the leader answers again.
+    """
+
+    has_leader_resigned: bool = False
+    successor: NodeId | None = None
+    """The voter that the resigning leader has chosen."""
+    stands_back_until: Instant | None = None
+    """None until this node has stood back."""
+    head_start_until: Instant | None = None
+    """None until this node has taken its head start."""
+
+    def not_before(self, wanted: Instant) -> Instant:
+        """The earliest time from `wanted` on at which this node may stand."""
+        return wanted if self.stands_back_until is None else max(wanted, self.stands_back_until)
+
+
 @attrs.define(kw_only=True)
 class Quorum:
     """The state of one replica. Only `yakt.raft.transitions` assigns `role`, `election` and `epoch`."""
@@ -148,6 +180,8 @@ class Quorum:
     One per start is enough, because a node never leads an epoch twice without a restart.
     """
     pace: Pace
+    distances: Distances
+    contest: Contest = attrs.Factory(Contest)
     fetch_bytes: int
     """How much to ask for in the next Fetch or FetchSnapshot."""
     last_download: SnapshotDownload | None = None
@@ -179,6 +213,11 @@ class Quorum:
     correlation: int = 0
     no_extension_until: Instant = Instant(-math.inf)
     """`extend_timers_after_pause` does nothing before this time."""
+
+    @property
+    def timeouts(self) -> Timeouts:
+        """The timeouts of leaders and elections, which follow the round trips to the voters."""
+        return self.distances.timeouts
 
     @property
     def leader_id(self) -> NodeId | None:
@@ -249,7 +288,7 @@ class Quorum:
 
     def election_deadline(self, now: Instant) -> Instant:
         """The end of a new election timer, whose random length makes split votes unlikely (Raft paper, 5.2)."""
-        return Instant(now + self.config.election_timeout * (1 + self.random()) + self.pace.slack)
+        return Instant(now + self.timeouts.election * (1 + self.random()) + self.pace.slack)
 
     def fast_election_deadline(self, now: Instant) -> Instant:
         """When to make the next attempt in a fast election: a random wait, whose maximum doubles with each attempt.
@@ -257,21 +296,22 @@ class Quorum:
         Two nodes split the vote if they stand within the time that it takes to store a vote, so the slack is added.
         """
         attempts_before = min(self.fast_election_round - 1, 20)
-        longest = min(self.config.election_timeout, self.config.fast_election_backoff * 2**attempts_before)
-        return Instant(now + (longest + self.pace.slack) * self.random())
+        longest = min(self.timeouts.election, self.config.fast_election_backoff * 2**attempts_before)
+        return self.contest.not_before(Instant(now + (longest + self.pace.slack) * self.random()))
 
-    def fetch_deadline(self, now: Instant) -> Instant:
-        """The end of a new fetch timer.
+    def fetch_deadline(self, now: Instant, leader_id: NodeId | None = None) -> Instant:
+        """The end of a new fetch timer, for a follower of `leader_id`, or of any voter.
 
         Followers of a leader that hangs have all heard from it last at the same time. The random part of the timer
         keeps them from standing for election at the same time.
         """
-        timeout = self.config.fetch_timeout + self.pace.slack
+        timeouts = self.timeouts if leader_id is None else self.distances.timeouts_with(leader_id)
+        timeout = timeouts.fetch + self.pace.slack
         return Instant(now + timeout + self.config.fast_election_backoff * self.random())
 
     def check_quorum_deadline(self, now: Instant) -> Instant:
         """When a leader resigns, unless a majority fetches from it before."""
-        return Instant(now + self.config.check_quorum_timeout + self.pace.slack)
+        return Instant(now + self.distances.timeouts.check_quorum + self.pace.slack)
 
     def extend_timers_after_pause(self, now: Instant, late: float) -> None:
         """Restart the timers that measure how long others were silent, if this node itself was paused.
@@ -282,12 +322,12 @@ class Quorum:
         """
         if late < self.config.fetch_timeout / 4 or now < self.no_extension_until:
             return
-        self.no_extension_until = Instant(now + 2 * self.config.check_quorum_timeout)
+        self.no_extension_until = Instant(now + 2 * self.timeouts.check_quorum)
         match self.role:
             case Leader() as leader:
                 leader.check_quorum_deadline = self.check_quorum_deadline(now)
             case Follower() as follower if self.may_stand:
-                follower.deadline = self.fetch_deadline(now)
+                follower.deadline = self.fetch_deadline(now, follower.leader_id)
             case _:
                 pass  # The other timers do not measure silence.
 
@@ -335,12 +375,13 @@ class Quorum:
         return ends[len(ends) // 2]
 
     def rank_successors(self, leader: Leader) -> list[NodeId]:
-        """The other voters, best successor first: those that are able to lead, and then by the length of their logs."""
+        """The other voters, best first: those that are able to lead, then the longest log, then the nearest."""
 
-        def rank(voter: NodeId) -> tuple[bool, int, NodeId]:
+        def rank(voter: NodeId) -> tuple[bool, int, int, NodeId]:
             progress = leader.followers[voter]
             has_bad_disk = progress.lacks_room or progress.state is FetcherState.DISK_HANGS
-            return has_bad_disk or voter in self.unreachable, -progress.end_offset, voter
+            distance = int(self.distances.to(voter) / NOTICEABLE_S)
+            return has_bad_disk or voter in self.unreachable, -progress.end_offset, distance, voter
 
         return sorted(leader.followers, key=rank)
 

@@ -100,8 +100,14 @@ def on_end_request(
         return
     role.leader_contact, role.has_leader_resigned = LeaderContact.UNCONFIRMED, True
     quorum.fast_election_round = max(quorum.fast_election_round, 1)
+    contest = quorum.contest
+    contest.has_leader_resigned = True
+    contest.successor = next(iter(request.preferred_successors), None)
+
     pause = successor_backoff(quorum.config.election_timeout, request.preferred_successors, quorum.me.id)
-    role.deadline = Instant(effects.now + pause)
+    if contest.successor not in (None, quorum.me.id):
+        pause += transitions.time_for_distant_successor(quorum)
+    role.deadline = contest.not_before(Instant(effects.now + pause))
 
 
 def successor_backoff(longest: float, preferred_successors: Sequence[NodeId], me: NodeId) -> float:

@@ -109,7 +109,7 @@ def send_read_index(quorum: Quorum, effects: Effects, role: Follower) -> None:
         return
     if role.read_index is None:
         role.read_index = InflightReadIndex(quorum.next_correlation(), quorum.reads.asked)
-    role.read_index_at = Instant(effects.now + quorum.config.request_timeout)
+    role.read_index_at = Instant(effects.now + quorum.distances.timeouts_with(role.leader_id).request)
     effects.add(Send(role.leader_id, ReadIndexRequest(epoch=quorum.epoch), role.read_index.correlation))
 
 

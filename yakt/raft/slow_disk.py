@@ -27,7 +27,7 @@ def on_blocked(quorum: Quorum, effects: Effects, seconds: float) -> None:
     """
     quorum.pace.on_blocked(seconds)
     more = seconds + min(BLOCKS_IN_A_ROW * seconds, quorum.pace.slack_max)
-    latest = effects.now + quorum.config.check_quorum_timeout + quorum.pace.slack_max
+    latest = effects.now + quorum.timeouts.check_quorum + quorum.pace.slack_max
     role = quorum.role
     if isinstance(role, Leader):
         role.check_quorum_deadline = Instant(min(role.check_quorum_deadline + more, latest))
@@ -48,7 +48,7 @@ def step_down_if_due(quorum: Quorum, effects: Effects, leader: Leader) -> bool:
         for progress in leader.followers.values()
         if progress.end_offset >= min(log.flushed_end + 1, log.end_offset)
         and progress.state is FetcherState.READY
-        and now - progress.last_fetch <= config.fetch_timeout
+        and now - progress.last_fetch <= quorum.timeouts.fetch
     ]
     if pace.sync_since == NEVER or len(waiting) < quorum.voters.majority:
         leader.others_wait_since = NEVER

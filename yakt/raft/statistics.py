@@ -82,6 +82,8 @@ class LogProgress(msgspec.Struct, frozen=True, kw_only=True):
     voters: tuple[ReplicaStatistics, ...]
     unsafe_files: tuple[NodeId, ...] = ()
     """The voters whose configurations would let some of them bootstrap a second cluster."""
+    round_trips: dict[NodeId, float] = {}
+    """The round trip to each connected node, in seconds."""
 
 
 class Statistics(LogProgress, frozen=True, kw_only=True):
@@ -144,6 +146,7 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
         repaired_voters=quorum.trust.repaired_voters(quorum.linked),
         unsafe_files=tuple(node for node in ids if is_unsafe_file(node, verdicts.files.get(node, ()), ids)),
         verdicts=verdicts,
+        round_trips=quorum.distances.current(now),
     )
 
 
@@ -183,11 +186,13 @@ def _voter(quorum: Quorum, leader: Leader | None, voter: NodeId, now: Instant) -
     if progress is None:
         return _replica(voter, directory_id, ReplicaProgress())
     return msgspec.structs.replace(
-        _replica(voter, directory_id, progress), trouble=_trouble(quorum, progress, now), unlinked=progress.unlinked
+        _replica(voter, directory_id, progress),
+        trouble=_trouble(quorum, voter, progress, now),
+        unlinked=progress.unlinked,
     )
 
 
-def _trouble(quorum: Quorum, progress: ReplicaProgress, now: Instant) -> Trouble | None:
+def _trouble(quorum: Quorum, voter: NodeId, progress: ReplicaProgress, now: Instant) -> Trouble | None:
     if progress.state is FetcherState.REFUSING:
         return Trouble.REFUSES
     if progress.state is FetcherState.DISK_HANGS:
@@ -196,8 +201,9 @@ def _trouble(quorum: Quorum, progress: ReplicaProgress, now: Instant) -> Trouble
         return Trouble.NO_ROOM
     if progress.abstains:
         return Trouble.ABSTAINS
-    is_late = now - progress.last_caught_up > 3 * quorum.config.fetch_timeout + quorum.pace.slack
-    is_fetching = now - progress.last_fetch <= quorum.config.fetch_timeout
+    fetch_timeout = quorum.distances.timeouts_with(voter).fetch
+    is_late = now - progress.last_caught_up > 3 * fetch_timeout + quorum.pace.slack
+    is_fetching = now - progress.last_fetch <= fetch_timeout
     return Trouble.BEHIND if is_late and is_fetching and progress.end_offset < quorum.log.end_offset else None
 
 

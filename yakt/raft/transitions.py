@@ -2,7 +2,7 @@
 
     Unattached  -> Prospective               the election timer ends (voters)
     Prospective -> Candidate                 enough voters would vote for this node
-    Prospective -> Follower or Unattached    pre-vote refused, or timer; depends on whether a leader is known
+    Prospective -> Follower or Unattached    pre-vote refused or withdrawn, or timer; Follower if a leader is known
     Candidate   -> Leader                    enough voters have voted for this node
     Candidate   -> Prospective               the election timer ends, or the election cannot be won any more
     Leader      -> Resigned                  shutdown, leadership transfer, check-quorum, no longer a voter
@@ -18,9 +18,10 @@ the end of the step.
 """
 
 from yakt.batch import ControlRecord, KRaftVersion, LeaderChange, RecordBatch
-from yakt.ids import NEVER, Epoch, NodeId, ReplicaKey
+from yakt.ids import NEVER, Epoch, Instant, NodeId, ReplicaKey
+from yakt.raft.distances import LONG_LINK_S
 from yakt.raft.effects import Append, ChangeLeader, Effects, SaveElection
-from yakt.raft.quorum import ElectionState, Quorum
+from yakt.raft.quorum import Contest, ElectionState, Quorum
 from yakt.raft.roles import (
     Candidate,
     Follower,
@@ -52,6 +53,7 @@ def _enter(quorum: Quorum, effects: Effects, role: Role, election: ElectionState
     leader_before = (quorum.leader_id, quorum.epoch)
     if election.epoch > before.epoch:
         quorum.pace.on_new_epoch()
+        quorum.contest = Contest()
     quorum.role = role
     quorum.election, quorum.epoch = election, election.epoch
     leader = (quorum.leader_id, quorum.epoch)
@@ -123,16 +125,33 @@ def become_prospective(quorum: Quorum, effects: Effects) -> None:
     )
 
 
-def end_pre_vote(quorum: Quorum, effects: Effects) -> None:
-    """The pre-vote was refused or not answered: follow the known leader again, or look for one."""
+def end_pre_vote(quorum: Quorum, effects: Effects, retry_at: Instant | None = None) -> None:
+    """The pre-vote was refused, not answered, or withdrawn until `retry_at`: follow the leader again, or seek one."""
     assert isinstance(quorum.role, Prospective)
     role = _follower_or_unattached(quorum, effects, quorum.election.leader_id)
     if isinstance(role, Follower):
         role.leader_contact = LeaderContact.LOST
-    if quorum.fast_election_round:
+
+    if retry_at is not None:
+        role.deadline = retry_at
+    elif quorum.fast_election_round:
         quorum.fast_election_round += 1
-        role.deadline = quorum.fast_election_deadline(effects.now)
+        role.deadline = Instant(quorum.fast_election_deadline(effects.now) + _time_for_leader_to_answer(quorum))
     _enter(quorum, effects, role, quorum.election)
+
+
+def _time_for_leader_to_answer(quorum: Quorum) -> float:
+    """How much longer a fast election pauses, because it may be a false alarm.
+
+    Only an answered fetch ends a false alarm, and each pre-vote abandons the fetch in flight. On a long link, the usual
+    pauses are too short for the answer.
+    """
+    leader_id = quorum.election.leader_id
+    if leader_id is None or leader_id not in quorum.linked or quorum.contest.has_leader_resigned:
+        return 0.0
+    if quorum.distances.to(leader_id) <= LONG_LINK_S:
+        return 0.0
+    return quorum.distances.timeouts_with(leader_id).request
 
 
 def become_candidate(quorum: Quorum, effects: Effects) -> None:
@@ -244,7 +263,7 @@ def _follower_or_unattached(quorum: Quorum, effects: Effects, leader_id: NodeId 
     if leader_id is None or leader_id not in quorum.reachable:
         return _unattached(quorum, effects)
     now = effects.now
-    return Follower(leader_id, deadline=quorum.fetch_deadline(now), request_at=now)
+    return Follower(leader_id, deadline=quorum.fetch_deadline(now, leader_id), request_at=now)
 
 
 def _candidate(quorum: Quorum, effects: Effects) -> Candidate:
@@ -254,4 +273,14 @@ def _candidate(quorum: Quorum, effects: Effects) -> Candidate:
 
 def _resigned(quorum: Quorum, effects: Effects, successors: tuple[NodeId, ...]) -> Resigned:
     now = effects.now
-    return Resigned(deadline=quorum.election_deadline(now), request_at=now, preferred_successors=successors)
+    deadline = Instant(quorum.election_deadline(now) + time_for_distant_successor(quorum))
+    return Resigned(deadline=deadline, request_at=now, preferred_successors=successors)
+
+
+def time_for_distant_successor(quorum: Quorum) -> float:
+    """How much longer the other voters wait for a chosen successor because of long links.
+
+    The resignation, the pre-vote and the request for votes take two round trips. A third allows for jitter.
+    """
+    round_trip = quorum.distances.to_farthest_voter
+    return 0.0 if round_trip <= LONG_LINK_S else 3 * min(round_trip, quorum.timeouts.election)

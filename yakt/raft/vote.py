@@ -16,11 +16,11 @@ gone: its connection to the leader has ended, or the leader has resigned (EndQuo
 pre-votes, and becomes Prospective after a short random wait. If its pre-vote or its election fails, it tries again
 after a random wait, whose maximum starts at `fast_election_backoff` and doubles with each attempt up to the election
 timeout. This ends when the follower hears from a leader. A false alarm is harmless, because voters that still hear from
-the leader refuse the pre-vote.
+the leader refuse the pre-vote. On long links, `yakt.raft.precedence` decides which of several voters goes first.
 """
 
 from yakt.ids import Instant, NodeId, OffsetAndEpoch
-from yakt.raft import transitions
+from yakt.raft import precedence, transitions
 from yakt.raft.effects import Effects, Send
 from yakt.raft.events import Source
 from yakt.raft.messages import Error, VoteRequest, VoteResponse
@@ -116,9 +116,15 @@ def _decide(quorum: Quorum, effects: Effects, source: Source, request: VoteReque
         return Error.NONE, False  # This node is about to bootstrap a cluster alone, as its configuration says.
     if request.log_end_offset == 0 and quorum.trust.repaired_voters(quorum.linked):
         return Error.NONE, False  # The candidate may not have met the cluster that it must join.
-    is_up_to_date = OffsetAndEpoch(request.last_epoch, request.log_end_offset) >= quorum.log.end
+    candidates_log = OffsetAndEpoch(request.last_epoch, request.log_end_offset)
+    is_up_to_date = candidates_log >= quorum.log.end
     if request.pre_vote:
-        return Error.NONE, is_up_to_date and can_grant_pre_vote(quorum.role)
+        if not can_grant_pre_vote(quorum.role):
+            return Error.NONE, False
+        if not is_up_to_date:
+            precedence.on_shorter_rival(quorum, effects.now)
+            return Error.NONE, False
+        return Error.NONE, precedence.admits_rival(quorum, effects, candidate.id, candidates_log)
     if quorum.election.voted is not None:
         return Error.NONE, quorum.election.voted == candidate
     granted = is_up_to_date and can_grant_vote(quorum.role, quorum.election.voted, quorum.election.leader_id)

@@ -75,7 +75,9 @@ def begin_roll_call(quorum: Quorum, now: Instant) -> RollCall:
     leader = quorum.role
     assert isinstance(leader, Leader)
     ends = {one: min(quorum.log.end_offset, progress.end_offset + 1) for one, progress in leader.followers.items()}
-    return RollCall(quorum.epoch, leader.read_round + 1, ends, Instant(now + quorum.config.check_quorum_timeout))
+    timeouts = quorum.config.timeouts.stretched(quorum.distances.longest(now))  # The new voter may be the farthest.
+    deadline = Instant(now + timeouts.check_quorum)
+    return RollCall(quorum.epoch, leader.read_round + 1, ends, deadline)
 
 
 def is_confirmed(quorum: Quorum, call: RollCall, voter: ReplicaKey, now: Instant) -> bool:
@@ -116,7 +118,7 @@ def obstacle_to_adding(quorum: Quorum, voter: ReplicaKey, now: Instant) -> Obsta
     if _has_unknown_voter(quorum, except_for=None):
         return Obstacle.VOTER_UNKNOWN
     progress = None if voter.id in quorum.unreachable else leader.observers.get(voter)
-    if progress is None or progress.last_caught_up < now - quorum.config.check_quorum_timeout:
+    if progress is None or progress.last_caught_up < now - quorum.distances.timeouts_with(voter.id).check_quorum:
         return Obstacle.NOT_CAUGHT_UP
     return None
 
@@ -135,7 +137,7 @@ def obstacle_to_removing(quorum: Quorum, voter: ReplicaKey, now: Instant) -> Obs
     remaining = [one for one in quorum.voters.ids if one != voter.id]
     if not remaining:
         return Obstacle.LAST_VOTER
-    oldest = now - quorum.config.check_quorum_timeout
+    oldest = now - quorum.timeouts.check_quorum
     fetching = {one for one, progress in leader.followers.items() if progress.last_fetch >= oldest}
     # Just after an election or an addition, a connected voter may not have fetched yet. The roll call waits for it.
     expected = {one for one, progress in leader.followers.items() if progress.voter_since >= oldest} & quorum.linked

@@ -38,6 +38,9 @@ class PeerEventHandler:
     def bytes_arrived(self, source: NodeId) -> None:
         self.driver.take(events.BytesArrived(source))
 
+    def round_trip_measured(self, peer: NodeId, seconds: float) -> None:
+        self.driver.take(events.RoundTripMeasured(peer, seconds))
+
     def _compare(self, peer: Identity) -> None:
         known, found = self.service.node.differences, differences(self.me, peer)
         for reason in found:

@@ -20,20 +20,43 @@ from yakt.node.admin import HEALTH_S
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum import health
 from yakt.node.quorum.health import QuorumHealth
+from yakt.node.quorum.slow_links import slow_links
 from yakt.queries.degraded import degraded_reasons
 from yakt.queries.stored_configs import published_secrets, unreadable_topic_configs
 from yakt.raft import events
+from yakt.raft.distances import LONG_LINK_S
 from yakt.raft.trust.rules import SIDELINED
 
 _CONFIG_CHECK_S = 0.3
+_TRIPS_OF_HEALTH = 6
+"""At a follower, a confirmation takes up to three round trips, and may wait for an earlier one. The rows take one."""
+_SHARE_OF_TIMEOUT = 0.9
+_DEFAULTS = Options()
 
 
-async def show_health(node: LocalNode, viewer: Viewer, *, as_voter: bool = False) -> Answer:
+def wait_for_leader_s(node: LocalNode) -> float:
+    """How long the commands about the quorum wait for the leader. Like the timeouts, this grows on long links."""
+    quorum = node.driver.core.quorum
+    round_trip = quorum.distances.to_farthest_voter
+    if round_trip <= LONG_LINK_S:
+        return HEALTH_S
+    return HEALTH_S + _TRIPS_OF_HEALTH * min(round_trip, quorum.timeouts.request)
+
+
+def _wait_within(node: LocalNode, options: Options) -> float:
+    """Like `wait_for_leader_s`, but a long link leaves this node the time to say that the leader has not answered."""
+    return min(wait_for_leader_s(node), max(HEALTH_S, _SHARE_OF_TIMEOUT * options.timeout_ms / 1000))
+
+
+async def show_health(
+    node: LocalNode, viewer: Viewer, options: Options = _DEFAULTS, *, as_voter: bool = False
+) -> Answer:
     """HEALTH. Like a write, it needs the leader and a majority to answer; it does not guess from past contacts."""
     began = trio.current_time()
+    wait_s = _wait_within(node, options)
     ready, reasons = True, list[Reason]()
     try:
-        await node.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
+        await node.confirm(Options(timeout_ms=int(wait_s * 1000)))
     except RefusedError as refusal:
         ready = False
         leader = node.driver.leader_id
@@ -46,7 +69,7 @@ async def show_health(node: LocalNode, viewer: Viewer, *, as_voter: bool = False
             text = f"node {leader} is the active controller, but did not confirm its leadership: {refusal.message}"
             reasons.append(Reason(ReasonCode.LEADER_SILENT, text))
     is_known = ready or node.driver.core.is_leader
-    rows = await leader_rows(node, began + HEALTH_S) if is_known else None
+    rows = await leader_rows(node, began + wait_s) if is_known else None
     await _check_topic_configs(node)
     found = None if rows is None else _assess(node, rows)
     own = node.explainer.statistics()
@@ -56,6 +79,7 @@ async def show_health(node: LocalNode, viewer: Viewer, *, as_voter: bool = False
     elif not own.is_voter and own.verdicts.own not in SIDELINED:
         reasons.append(node.explainer.no_vote())
     ready &= not own.verdicts.disk_hangs and not own.verdicts.lacks_room
+    reasons += slow_links(own, rows or (), node.driver.core.config.timeouts)
     reasons += node.explainer.repairing_voters()
     reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
@@ -117,11 +141,11 @@ async def leader_rows(node: LocalNode, deadline: float) -> Sequence[Row] | None:
     return None
 
 
-async def explain_write(node: LocalNode) -> Answer:
+async def explain_write(node: LocalNode, options: Options = _DEFAULTS) -> Answer:
     """EXPLAIN write: what this node knows, and how many more voters may be lost, if the leader can say so."""
     found = None
     if node.leadership.leader_id is not None:
-        found = await quorum_health(node, trio.current_time() + HEALTH_S)
+        found = await quorum_health(node, trio.current_time() + _wait_within(node, options))
     lines = node.explainer.explain_write(found)
     return Answer({"offset": node.driver.loader.end_offset}, [Row("text", {"text": line}) for line in lines])
 
@@ -130,7 +154,7 @@ async def show_quorum(node: LocalNode, request: Request) -> Result:
     """QUORUM SHOW: what the leader knows, or what this node knows if no leader can be asked."""
     if node.leadership.leader_id is not None:
         # Use at most half of the timeout, so that this node can still answer if the leader does not.
-        with trio.move_on_after(min(HEALTH_S, request.options.timeout_ms / 2000)):
+        with trio.move_on_after(min(wait_for_leader_s(node), request.options.timeout_ms / 2000)):
             result = await node.leadership.ask(request)
             if isinstance(result, Answer):
                 return result
@@ -193,7 +217,7 @@ async def transfer(node: LocalNode, to: int | None) -> Answer:
     while True:
         driver.take(events.TransferRequested(None if to is None else NodeId(to)))
         driver.end_turn()
-        with trio.move_on_after(2 * driver.core.config.fetch_timeout):
+        with trio.move_on_after(2 * driver.core.quorum.timeouts.fetch):
             leader = await node.leadership.wait_for_another()
             pairs: Pairs = {"leader": leader, "epoch": driver.core.epoch}
             if to not in (None, leader):

@@ -25,6 +25,7 @@ from yakt.queries.degraded import stuck_reasons
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.queries.isr_history import IsrHistory
+from yakt.raft.distances import LONG_LINK_S
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 from yakt.raft.trust.rules import SIDELINED, is_repair
 from yakt.storage.room import RESERVE_BYTES
@@ -240,12 +241,13 @@ class Explainer:
         yield from (_sentence(trouble.text) for trouble in self.troubles())
         if leader is not None and len(core.voter_ids) > 1:
             yield type_("QUORUM SHOW")
-        yield "HEALTH verifies this: it asks the leader and a majority, and waits for them for up to a second."
+        wait = "a few seconds" if core.quorum.distances.to_farthest_voter > LONG_LINK_S else "a second"
+        yield f"HEALTH verifies this: it asks the leader and a majority, and waits for them for up to {wait}."
         yield type_("HEALTH")
 
     def _write_as_leader(self, statistics: Statistics, majority: int, *, can_commit: bool) -> Iterator[str]:
         driver, count = self.driver, len(statistics.voters)
-        within = driver.core.config.fetch_timeout
+        within = driver.core.quorum.timeouts.fetch
         others = [replica for replica in statistics.voters if replica.id != statistics.me.id]
         fetching = [one for one in others if one.last_fetch is not None and statistics.now - one.last_fetch <= within]
         if len(fetching) + 1 >= majority and not can_commit:

@@ -15,6 +15,7 @@ from yakt.metadata.answers import Pairs, Row
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.queries.explain import duration
 from yakt.queries.quorum_outlook import no_spare_voter
+from yakt.raft.distances import stretch_fetch_timeout
 from yakt.raft.statistics import ReplicaStatistics, Statistics, Trouble
 
 _TROUBLES: dict[object, Reason] = {
@@ -93,13 +94,16 @@ def _replica_pairs(
         pairs["trouble"] = replica.trouble.value
     if replica.unlinked:
         pairs["unlinked"] = list(replica.unlinked)
+    if replica.id in statistics.round_trips:
+        pairs["round_trip_ms"] = round(statistics.round_trips[replica.id] * 1000, 1)
     return pairs
 
 
 def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[object] = ()) -> QuorumHealth:
     """Judge a quorum by the leader's rows. `strangers` are nodes that are known to run with another lineage.
 
-    A voter counts while it fetches from the leader, and its disk and its log advance.
+    A voter counts while it fetches from the leader, and its disk and its log advance. `fetch_timeout_ms` is the
+    configured one.
     """
     voters = [row.pairs for row in rows if row.kind == "voter"]
     observers = {row.pairs["id"]: row.pairs for row in rows if row.kind == "observer"}
@@ -148,9 +152,16 @@ def _counts(voter: Pairs, observer: Pairs | None, fetch_timeout_ms: float) -> bo
         return False
     if voter["role"] == "leader":
         return True
-    return (
-        _silence_ms(voter) <= fetch_timeout_ms and not voter.get("fell_back") and not _has_other_disk(voter, observer)
-    )
+    is_fetching = _silence_ms(voter) <= _allowed_silence_ms(voter, fetch_timeout_ms)
+    return is_fetching and not voter.get("fell_back") and not _has_other_disk(voter, observer)
+
+
+def _allowed_silence_ms(voter: Pairs, fetch_timeout_ms: float) -> float:
+    """The fetch timeout on the link between the leader and this voter."""
+    round_trip_ms = voter.get("round_trip_ms")
+    if not isinstance(round_trip_ms, int | float):
+        return fetch_timeout_ms
+    return 1000 * stretch_fetch_timeout(fetch_timeout_ms / 1000, round_trip_ms / 1000)
 
 
 def _has_other_disk(voter: Pairs, observer: Pairs | None) -> bool:
@@ -183,7 +194,7 @@ def _problem(
         return Reason(
             ReasonCode.OTHER_LINEAGE, f"{name} does not count towards the majority, because it has another lineage"
         )
-    if voter.get("trouble") and _silence_ms(voter) <= 3 * fetch_timeout_ms:
+    if voter.get("trouble") and _silence_ms(voter) <= 3 * _allowed_silence_ms(voter, fetch_timeout_ms):
         trouble = _TROUBLES.get(voter["trouble"], _UNKNOWN_TROUBLE)
         return Reason(trouble.code, f"{name} {trouble.text}")
     if voter.get("fell_back"):

@@ -18,10 +18,9 @@ from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Result, Value
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.request import Request
-from yakt.node.admin import HEALTH_S
 from yakt.node.errors import timed_out
 from yakt.node.local_node import LocalNode
-from yakt.node.quorum.commands import leader_rows
+from yakt.node.quorum.commands import leader_rows, wait_for_leader_s
 
 PAUSE_S = 0.05
 """How long to wait before a step is tried again."""
@@ -54,7 +53,7 @@ async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) 
     Returns None if the caller should call again, because the first change is done or nothing can be done yet.
     `since_ms` is the time since the command arrived.
     """
-    seen = await leader_rows(node, trio.current_time() + HEALTH_S)
+    seen = await leader_rows(node, trio.current_time() + wait_for_leader_s(node))
     if seen is None:
         return None
     rows = {kind: [row.pairs for row in seen if row.kind == kind] for kind in ("voter", "observer")}

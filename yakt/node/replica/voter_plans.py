@@ -41,7 +41,7 @@ class VoterPlanner:
         """See `QuorumView`."""
         core = self.core
         sound = [one for one in core.statistics(now).voters if one.id != core.me.id and one.trouble is None]
-        since = now - core.config.fetch_timeout
+        since = now - core.quorum.timeouts.fetch
         return [one.id for one in sound if one.last_fetch is not None and one.last_fetch >= since]
 
     def changed_offset(self) -> int | None:

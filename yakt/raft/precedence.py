@@ -1,0 +1,116 @@
+"""Which voter goes first when several want to lead. These rules are YAKt's own, and are part of the pre-vote.
+
+Raft avoids split votes by random waits, which must be much longer than a round trip. The waits of a fast election are
+not. On a long link, all followers stand before they hear of one another, grant each other's pre-votes, and then each
+votes for itself. Longer waits would slow down every failover, so the voters agree on an order instead:
+
+- A voter **stands back** after it has granted a pre-vote: it does not stand until the rival has had time to ask for its
+  vote. If it is standing already, the one with the shorter log, or else with the higher id, withdraws.
+- A voter takes a **head start** over a rival that has the same log, but is farther from the majority: it refuses the
+  pre-vote, and stands itself. Otherwise every later write would cross the long link.
+- The **successor** that a resigning leader has chosen goes before both rules.
+
+The preferred voter may be unable to win, for example because it can send but not receive. So a voter stands back only
+once in an epoch, and takes only one head start. After that, the election is Raft's again.
+"""
+
+from yakt.ids import Instant, NodeId, OffsetAndEpoch
+from yakt.raft import transitions
+from yakt.raft.effects import Effects
+from yakt.raft.quorum import Quorum
+from yakt.raft.roles import Candidate, Follower, LeaderContact, Prospective, Unattached
+
+CROSSING_S = 0.002
+"""If all round trips are shorter, the random waits keep the voters apart, and these rules do not apply."""
+STORING_VOTE_S = 0.05
+"""The time that a rival with a fast disk is given to store its own vote."""
+
+
+def admits_rival(quorum: Quorum, effects: Effects, rival: NodeId, rivals_log: OffsetAndEpoch) -> bool:
+    """Return whether to grant a pre-vote that Raft would grant, and move this node's own candidacy accordingly."""
+    if not _competes(quorum):
+        return True
+    if _takes_head_start(quorum, effects.now, rival, rivals_log):
+        _stand_now(quorum, effects.now)
+        return False
+    _stand_back(quorum, effects, rival, rivals_log)
+    return True
+
+
+def on_shorter_rival(quorum: Quorum, now: Instant) -> None:
+    """Stand in place of a rival whose log is too short.
+
+    A distant voter notices the loss of the leader later, so it may have refused this node's last pre-vote. Its request
+    shows that it would grant the next one.
+    """
+    if _competes(quorum):
+        _stand_now(quorum, now)
+
+
+def _competes(quorum: Quorum) -> bool:
+    could_lead = quorum.may_stand and not quorum.is_shutting_down and not quorum.lacks_room
+    return could_lead and quorum.distances.to_farthest_voter >= CROSSING_S
+
+
+def _takes_head_start(quorum: Quorum, now: Instant, rival: NodeId, rivals_log: OffsetAndEpoch) -> bool:
+    contest = quorum.contest
+    if rivals_log > quorum.log.end:
+        return False  # The rival would not vote for this node.
+    if rival == contest.successor or not quorum.distances.is_nearer_than(rival) or not _seeks_leader(quorum):
+        return False
+
+    # The rival repeats its request, so the head start is a span of time, and not a single refusal.
+    if contest.head_start_until is None:
+        contest.head_start_until = Instant(now + _time_for_pre_vote(quorum))
+    return now < contest.head_start_until
+
+
+def _seeks_leader(quorum: Quorum) -> bool:
+    """Whether this node knows of no leader or candidate that it would disturb by standing."""
+    match quorum.role:
+        case Prospective():
+            return True
+        case Follower(leader_contact=contact):
+            return contact is LeaderContact.LOST or quorum.fast_election_round > 0
+        case Unattached():
+            return quorum.election.voted is None and quorum.election.leader_id is None
+        case _:
+            return False
+
+
+def _stand_now(quorum: Quorum, now: Instant) -> None:
+    """End the role's timer, unless this node is standing back for a third one."""
+    role = quorum.role
+    if isinstance(role, Follower | Unattached) and _seeks_leader(quorum):
+        role.deadline = min(role.deadline, quorum.contest.not_before(now))
+
+
+def _stand_back(quorum: Quorum, effects: Effects, rival: NodeId, rivals_log: OffsetAndEpoch) -> None:
+    contest = quorum.contest
+    if contest.stands_back_until is not None or contest.successor == quorum.me.id:
+        return
+    until = Instant(effects.now + _time_for_pre_vote(quorum))
+
+    match quorum.role:
+        case Prospective() if _goes_first(quorum, rival, rivals_log):
+            contest.stands_back_until = until
+            transitions.end_pre_vote(quorum, effects, retry_at=until)
+        case Follower() | Unattached() | Candidate() as role if role.deadline < until:
+            contest.stands_back_until = until
+            role.deadline = until
+        case _:
+            pass  # The rival will withdraw, or this node would not have stood so soon anyway.
+
+
+def _goes_first(quorum: Quorum, rival: NodeId, rivals_log: OffsetAndEpoch) -> bool:
+    """Whether the rival, whose log is at least as long, continues when the two pre-votes have crossed."""
+    return rival == quorum.contest.successor or rivals_log > quorum.log.end or rival < quorum.me.id
+
+
+def _time_for_pre_vote(quorum: Quorum) -> float:
+    """How long any voter may need from asking for pre-votes to asking for votes.
+
+    No two voters are farther apart than twice the distance from this node to the farthest one.
+    """
+    round_trip = min(quorum.distances.to_farthest_voter, quorum.timeouts.election)
+    return 2 * round_trip + STORING_VOTE_S + quorum.pace.slack
