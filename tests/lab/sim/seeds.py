@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from yakt.lab.sim.parameters import draw_for_one_site
 from yakt.lab.sim.seed import simulate
 
 SEEDS = int(os.environ.get("YAKT_SIM_SEEDS", "200" if os.environ.get("CI") else "60"))
@@ -18,3 +19,9 @@ def chunks(count: int, size: int) -> list[object]:
 def check(first: int, count: int, mode: str) -> None:
     failed = [outcome for seed in range(first, first + count) if (outcome := simulate(seed, mode=mode)).check]
     assert not failed, "\n".join(outcome.line(3000, mode) for outcome in failed)
+
+
+def check_in_one_site(seed: int, mode: str = "fast") -> None:
+    """For a seed that shows a rare order of events. Long links would change that order."""
+    outcome = simulate(seed, parameters=draw_for_one_site(seed), mode=mode)
+    assert not outcome.check, outcome.message

@@ -29,11 +29,11 @@ SourceFileLoader.get_code = get_code
 from yakt.client.startup import long_lived_objects
 with long_lived_objects():
     import attrs
-    from yakt.lab.sim.parameters import draw
+    from yakt.lab.sim.parameters import draw_for_one_site
     from yakt.lab.sim.seed import simulate
 seen = []
 for seed in range(first, first + count):
-    outcome = simulate(seed, parameters=attrs.evolve(draw(seed), **shape), mode=mode)
+    outcome = simulate(seed, parameters=attrs.evolve(draw_for_one_site(seed), **shape), mode=mode)
     if outcome.check is not None:
         seen.append([seed, outcome.check, outcome.message])
         if check is None or outcome.check.split()[0] in check:
@@ -130,6 +130,9 @@ GROWS: Mapping[str, Any] = {
 }  # fmt: skip
 """A cluster begins with one node, grows, and loses power and disks."""
 
+REGIONS: Mapping[str, Any] = {**QUIET, **DEFAULT_TIMEOUTS, "nodes": 3, "core_only": False, "round_trip_max": 0.7}
+"""Three voters are far apart."""
+
 TRUNCATES_ANYTHING: Edit = (
     "yakt/raft/fetch.py",
     "    if end_offset < quorum.high_watermark or log.last_epoch == quorum.epoch:\n",
@@ -169,8 +172,8 @@ MUTANTS = (
         edits=(
             (
                 "yakt/raft/vote.py",
-                "OffsetAndEpoch(request.last_epoch, request.log_end_offset) >= quorum.log.end\n",
-                "OffsetAndEpoch(request.last_epoch, request.log_end_offset) is not None\n",
+                "candidates_log >= quorum.log.end\n",
+                "candidates_log is not None\n",
             ),
         ),
         checks=frozenset({"S6"}),
@@ -181,7 +184,7 @@ MUTANTS = (
         edits=(
             (
                 "yakt/raft/vote.py",
-                "OffsetAndEpoch(request.last_epoch, request.log_end_offset) >= quorum.log.end\n",
+                "candidates_log >= quorum.log.end\n",
                 "request.log_end_offset >= quorum.log.end_offset\n",
             ),
         ),
@@ -796,6 +799,24 @@ MUTANTS = (
         edits=(("yakt/raft/log.py", "min([oldest.epoch, *self._epochs[:1]])", "oldest.epoch"),),
         checks=frozenset({"S27"}),
         first=17,
+    ),
+    Mutant(
+        name="M82-timeouts-do-not-follow-the-round-trips",
+        edits=(("yakt/raft/distances.py", "LONG_LINK_S = 0.025", "LONG_LINK_S = 25.0"),),
+        checks=frozenset({"L16"}),
+        shape=REGIONS,
+    ),
+    Mutant(
+        name="M83-a-leader-waits-for-distant-voters-no-longer-than-for-near-ones",
+        edits=(("yakt/raft/distances.py", "self.check_quorum * fetch / self.fetch", "self.check_quorum"),),
+        checks=frozenset({"L17"}),
+        shape={**REGIONS, "clock_skew": 0.2},
+    ),
+    Mutant(
+        name="M84-nobody-withdraws-when-pre-votes-cross",
+        edits=(("yakt/raft/precedence.py", "if _goes_first(quorum, rival, rivals_log):", "if False:"),),
+        checks=frozenset({"L18"}),
+        shape=REGIONS,
     ),
 )
 

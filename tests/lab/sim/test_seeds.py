@@ -5,7 +5,7 @@ The seeds of the full mode are in `test_seeds_of_whole_nodes.py`, so that anothe
 
 import pytest
 
-from tests.lab.sim.seeds import SEEDS, check, chunks
+from tests.lab.sim.seeds import SEEDS, check, check_in_one_site, chunks
 from yakt.lab.sim.seed import simulate
 
 CHUNK = 20
@@ -33,13 +33,13 @@ def test_different_seeds_give_different_runs() -> None:
 
 
 def test_a_disk_that_is_rolled_back_to_empty_may_lead_alone_if_its_file_says_so() -> None:
-    check(1504448, 1, "fast")
+    check_in_one_site(1504448)
 
 
 @pytest.mark.parametrize("seed", [2484, 3753])
 def test_a_copy_of_a_candidates_disk_may_win_the_same_election_again(seed: int) -> None:
-    check(seed, 1, "fast")
+    check_in_one_site(seed)
 
 
 def test_an_observer_is_no_stranger_after_the_first_leader_has_lost_its_first_record() -> None:
-    check(1504999, 1, "fast")
+    check_in_one_site(1504999)

@@ -1,6 +1,7 @@
 """Injects faults: each kind that the parameters ask for happens again and again, at random times."""
 
 from collections.abc import Callable, Iterable
+from itertools import combinations
 
 from yakt.ids import NodeId, ReplicaKey
 from yakt.lab.sim.disk import SimulatedDisk
@@ -52,6 +53,9 @@ class FaultInjector:
         self._schedule(parameters.roll_back_every, self._copy_disk)
         self._schedule(parameters.edit_every, self._edit_voters)
         self._schedule(parameters.repair_every, self.repairs.repair_at_random)
+        if parameters.round_trip_max:
+            self.move_sites()
+            self._schedule(parameters.move_every, self.move_sites)
         self._schedule(LOOK_EVERY_S, self._repair_if_needed)
         for node in self.nodes.values():
             self.plan_crashes(node)
@@ -138,6 +142,13 @@ class FaultInjector:
         count = random.choice((0, 1, 1, len(self.nodes)))
         self.network.slow = frozenset(random.sample(sorted(self.nodes), count))
         self._log(f"makes the links of {sorted(self.network.slow)} slow")
+
+    def move_sites(self) -> None:
+        """Place the nodes in new sites, at new distances."""
+        distances = draw_distances(self.scheduler, sorted(self.nodes), self.parameters.round_trip_max or 0.0)
+        self.network.distances = distances
+        trips = (f"{a} - {b}: {there + distances[b, a]:.3f} s" for (a, b), there in distances.items() if a < b)
+        self._log(f"sets the round trips {', '.join(trips) or 'of one site'}")
 
     def _copy_disk(self) -> None:
         node = self._choose_node()
@@ -255,6 +266,22 @@ def draw_partition(scheduler: Scheduler, nodes: list[NodeId]) -> set[Direction]:
     if random.random() < 0.5:
         return {(first, other) for other in rest}
     return {(other, first) for other in rest}
+
+
+def draw_distances(scheduler: Scheduler, nodes: list[NodeId], round_trip_max: float) -> dict[Direction, float]:
+    """Spread the nodes over sites, and return the time for each direction between nodes of different sites."""
+    random = scheduler.random
+    site_count = random.choice((2, 3, len(nodes)))
+    site_of = {node: index % site_count for index, node in enumerate(random.sample(nodes, len(nodes)))}
+
+    # Each link is drawn by itself, so a detour can be shorter than the direct way, as on a congested network.
+    are_equal = random.random() < 0.4
+    between: dict[tuple[int, int], float] = {}
+    for first, second in combinations(range(site_count), 2):
+        round_trip = round_trip_max if are_equal else random.uniform(0.2, 1.0) * round_trip_max
+        between[first, second] = round_trip * (0.5 if are_equal else random.uniform(0.3, 0.7))
+        between[second, first] = round_trip - between[first, second]
+    return {(a, b): between[site_of[a], site_of[b]] for a in nodes for b in nodes if site_of[a] != site_of[b]}
 
 
 def both_ways(pairs: Iterable[Direction]) -> set[Direction]:

@@ -19,6 +19,7 @@ import attrs
 
 from yakt.errors import ViolationError
 from yakt.ids import NodeId, ReplicaKey
+from yakt.lab.sim.distance_trial import run_distance_trial
 from yakt.lab.sim.faults import format_directions
 from yakt.lab.sim.network import Direction
 from yakt.lab.sim.node import SimulatedNode
@@ -26,6 +27,7 @@ from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.simulation import Simulation
 from yakt.lab.sim.trials import run_trials
 from yakt.lab.sim.waiting import wait, wait_for_commits
+from yakt.raft.distances import KAFKA_FETCH_TIMEOUT_S
 from yakt.raft.fetch_snapshot import RETRY_TIMEOUTS
 from yakt.raft.trust.rules import is_repair
 
@@ -53,6 +55,7 @@ def heal_and_wait(simulation: Simulation) -> None:
     simulation.log(f"heals: {members} reach each other; {format_directions(blocked)} stays blocked")
     simulation.network.block(blocked)
     simulation.network.slow = frozenset()
+    simulation.network.distances = {}
     _restart_nodes(simulation, members)
     # The slowest clock measures the timeout.
     unit = before.election_timeout / (1 - before.clock_skew)
@@ -106,6 +109,8 @@ def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
     paces = [node.core.quorum.pace for node in simulation.nodes.values() if node.core is not None]
     if left or any(pace.slack for pace in paces):  # Timers stay longer until the next commit.
         left += 2 * max((pace.slack_max for pace in paces), default=0.0) / (1 - before.clock_skew)
+    if before.round_trip_max is not None:  # Check-quorum and then a fetch timer may run at their longest.
+        left += 2.5 * KAFKA_FETCH_TIMEOUT_S / (1 - before.clock_skew)
     return left + max(
         10 * before.election_timeout if before.spike else 0.0,
         before.slow_flush_max if before.slow_flush else 0.0,
@@ -161,6 +166,7 @@ def _check_progress(simulation: Simulation, members: Collection[NodeId], late: f
             if not node.is_up:
                 simulation.faults.restart(node)
         _check_idle(simulation, connected, late, unit)
+    run_distance_trial(simulation, connected, late)
 
 
 def _check_only_voters_give_way(simulation: Simulation, limit: float) -> None:

@@ -7,6 +7,8 @@ more bugs.
 
 A message to or from a node with a slow link takes time by its size, and waits for the earlier ones on its connection.
 The simulated records and snapshots are tiny, so `Parameters` says how many bytes they count as.
+
+A message between two sites takes longer by their distance, which need not be the same in both directions.
 """
 
 from typing import NamedTuple, Protocol, TypeAlias, get_args
@@ -15,6 +17,7 @@ from yakt.batch import RecordBatch
 from yakt.ids import NodeId, ReplicaKey
 from yakt.lab.sim.lineages import SimulatedLineage
 from yakt.lab.sim.parameters import Parameters
+from yakt.lab.sim.pings import Ping
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.raft.events import BytesArrived, Event, PeerMet, StrangerMet
 from yakt.raft.messages import (
@@ -42,6 +45,8 @@ STRANGER_TIMEOUTS = 3.0
 """A node that was refused for its lineage dials again after this many election timeouts."""
 READ_EVERY_S = 0.05
 """How often a node reads a part of a response that arrives slowly."""
+DISTANCE_JITTER = 0.2
+"""The share by which the time over a long link varies, if `Parameters.jitter` is 1."""
 SMALL_BYTES = 100
 """The size of a message without records, and of a control batch."""
 
@@ -77,6 +82,8 @@ class NetworkNode(Protocol):
     def is_responsive(self) -> bool: ...
 
     def receive(self, source: NodeId, message: Message, correlation: int, origin: SenderFacts) -> None: ...
+
+    def receive_ping(self, source: NodeId, ping: Ping) -> None: ...
 
     def handle(self, event: Event) -> None: ...
 
@@ -120,7 +127,7 @@ class SimulatedConnection:
         """When the last message of each side arrives. With tcp, later ones arrive after it."""
         self.busy_until = dict(self.latest)
         """On a slow link: when the last byte that each side has sent so far will have left."""
-        self.held: list[tuple[NodeId, Message, int, SenderFacts]] = []
+        self.held: list[tuple[NodeId, Message | Ping, int, SenderFacts]] = []
         """Messages that wait, in order, until their direction is no longer blocked, each after its sender."""
 
 
@@ -134,12 +141,20 @@ class Network:
         self.blocked: frozenset[Direction] = frozenset()
         self.slow: frozenset[NodeId] = frozenset()
         """The nodes whose links carry only `Parameters.bandwidth`."""
+        self.distances: dict[Direction, float] = {}
+        """The time that a message needs in each direction between nodes of different sites."""
         self.links = {(a, b): SimulatedConnection(a, b) for a in nodes for b in nodes if a != b}
         """The connections, by dialler and acceptor."""
         self._random = scheduler.random.random
 
     def send(
-        self, source: NodeId, target: NodeId, message: Message, correlation: int, *, is_request: bool | None = None
+        self,
+        source: NodeId,
+        target: NodeId,
+        message: Message | Ping,
+        correlation: int,
+        *,
+        is_request: bool | None = None,
     ) -> None:
         """Send a message. `is_request` is needed for messages that are not the core's; these arrive at most once."""
         is_core_message = is_request is None
@@ -158,6 +173,8 @@ class Network:
             if not is_request and departure - begin > READ_EVERY_S:
                 scheduler.at(begin + parameters.delay, self._trickle, link, link.generation, departure)
         arrival = departure + parameters.delay * (1 + parameters.jitter * (random() - 0.5))
+        if self.distances and (distance := self.distances.get((source, target))):
+            arrival += distance * (1 + DISTANCE_JITTER * parameters.jitter * (random() - 0.5))
         if parameters.spike and random() < parameters.spike:
             arrival += random() * 10 * parameters.election_timeout
         if parameters.tcp:
@@ -181,7 +198,7 @@ class Network:
             if self.nodes[link.dialler].is_responsive and (link.acceptor, link.dialler) not in self.blocked:
                 self.nodes[link.dialler].handle(BytesArrived(link.acceptor))
 
-    def _size(self, message: Message) -> float:
+    def _size(self, message: Message | Ping) -> float:
         """How many bytes a message counts as."""
         if type(message) is FetchResponse and isinstance(message.records, list):
             return SMALL_BYTES + sum(batch_bytes(batch, self.parameters) for batch in message.records)
@@ -194,7 +211,7 @@ class Network:
         link: SimulatedConnection,
         generation: int,
         source: NodeId,
-        message: Message,
+        message: Message | Ping,
         correlation: int,
         origin: SenderFacts,
     ) -> None:
@@ -212,8 +229,17 @@ class Network:
                 else:
                     link.held.append((source, message, correlation, origin))
             return
+        self._deliver(target, source, message, correlation, origin)
+
+    def _deliver(
+        self, target: NodeId, source: NodeId, message: Message | Ping, correlation: int, origin: SenderFacts
+    ) -> None:
         node = self.nodes[target]
-        if node.is_up:
+        if not node.is_up:
+            return
+        if isinstance(message, Ping):
+            node.receive_ping(source, message)
+        else:
             node.receive(source, message, correlation, origin)
 
     def block(self, directions: frozenset[Direction]) -> None:
@@ -228,8 +254,8 @@ class Network:
                 for entry in held:
                     if entry[0] != source:
                         link.held.append(entry)
-                    elif self.nodes[target].is_up:
-                        self.nodes[target].receive(*entry)
+                    else:
+                        self._deliver(target, *entry)
         if self.parameters.tcp:
             for source, target in sorted(newly_blocked):
                 for link in (self.links[source, target], self.links[target, source]):
@@ -271,7 +297,7 @@ class Network:
         """A process has ended, and its connections with it. Its peers learn of it after `delay` seconds."""
         for peer in self.nodes:
             if peer != node:
-                self.disconnect(peer, node, delay)
+                self.disconnect(peer, node, delay + self.distances.get((node, peer), 0.0))
                 link = self.links[node, peer]
                 link.dialler_knows_open = False
                 if link.is_open:
@@ -305,7 +331,8 @@ class Network:
         if not link.is_dialling:
             link.is_dialling = True
             delay = self.scheduler.random.uniform(*REDIAL_S) if self.parameters.jitter else REDIAL_S[0]
-            self.scheduler.after(pause + delay, self._dial, link)
+            handshake = 4 * self.distances.get((link.dialler, link.acceptor), 0.0)  # TCP's round trip, and the hello's
+            self.scheduler.after(pause + delay + handshake, self._dial, link)
 
     def _dial(self, link: SimulatedConnection) -> None:
         link.is_dialling = False

@@ -24,6 +24,7 @@ from yakt.lab.sim.lineages import Lineages, SimulatedLineage
 from yakt.lab.sim.network import Network, SenderFacts
 from yakt.lab.sim.node_storage import NodeStorage
 from yakt.lab.sim.parameters import Parameters
+from yakt.lab.sim.pings import Ping, Pinger
 from yakt.lab.sim.requests import ClientRead, ClientWrites
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.lab.sim.state_machine import WriteId
@@ -40,6 +41,7 @@ from yakt.raft.events import (
     PeerMet,
     Received,
     RemoveVoterRequested,
+    RoundTripMeasured,
     ShutdownRequested,
     Source,
     StrangerMet,
@@ -111,6 +113,7 @@ class SimulatedNode(ABC):
         self.crash_chance_as_leader = 0.0
         """Probability of a crash right after the node becomes leader."""
         self.network: Network
+        self._pinger = Pinger(scheduler, self.now, self._send_ping)
         self.clock_rate = 1.0
         self.clock_start = 0.0
         self.is_paused = False
@@ -320,6 +323,7 @@ class SimulatedNode(ABC):
         if self.core is None:
             return
         self.core = None
+        self._pinger.stop()
         lost = self.disk.crash(self.scheduler.random, lose_unsynced=self.parameters.lose_unsynced)
         self.log(f"crashes {reason}; {lost} batches that were not flushed are lost")
         self.on_crash(self)
@@ -428,6 +432,18 @@ class SimulatedNode(ABC):
             if plan.messages_handled < 0:
                 self.crash("having handled a message")
 
+    def receive_ping(self, source: NodeId, ping: Ping) -> None:
+        """A peer's ping has arrived, or the answer to one of this node."""
+        if not self.can_run_now(self.receive_ping, source, ping):
+            return
+        if ping.is_answer:
+            self.handle(RoundTripMeasured(source, self._pinger.on_answer(source, ping)))
+        else:
+            self._send_ping(source, ping._replace(is_answer=True))
+
+    def _send_ping(self, peer: NodeId, ping: Ping) -> None:
+        self.network.send(self.id, peer, ping, 0, is_request=not ping.is_answer)
+
     @property
     def hello(self) -> PeerMet:
         """What this node says of itself when a connection is opened."""
@@ -461,6 +477,8 @@ class SimulatedNode(ABC):
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         """The connection that this node dialled is open."""
         if self.can_run_now(self.link_opened, peer, recognized_as_voter):
+            if self.parameters.round_trip_max is not None and self.id not in self.parameters.unmeasuring:
+                self._pinger.start(peer)
             self.handle(LinkOpened(peer, recognized_as_voter))
 
     def link_lost(self, peer: NodeId) -> None:

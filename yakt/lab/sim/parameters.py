@@ -45,6 +45,12 @@ class Parameters:
     """Bytes a second on a slow link."""
     slow_link_every: float | None = None
     """Mean time between changes of which nodes have a slow link."""
+    round_trip_max: float | None = None
+    """The nodes are in sites that are up to this far apart, and ping one another. None: one site, and no pings."""
+    move_every: float | None = None
+    """Mean time between changes of the sites and of the distances between them."""
+    unmeasuring: tuple[int, ...] = ()
+    """The nodes that send no pings. They keep the configured timeouts, and elect as release 0.7.0 does."""
     # process
     crash_every: float | None = None
     """Mean time between crashes of one node at a random moment."""
@@ -150,6 +156,30 @@ class Parameters:
 
 def draw(seed: int, nodes: int | None = None) -> Parameters:
     """The parameters of a seed; with `nodes`, only the number of voters differs."""
+    return _draw_distances(seed, draw_for_one_site(seed, nodes))
+
+
+def _draw_distances(seed: int, parameters: Parameters) -> Parameters:
+    random = Random(f"distances {seed}")
+    if random.random() < 0.5:
+        return parameters
+    # At 0, pings still measure the delays that other faults cause.
+    round_trip_max = random.choice((0.0, 0.02, 0.08, 0.08, 0.15, 0.3, 0.7))
+
+    # Only the configured timeouts protect a node that does not measure.
+    is_near_enough = round_trip_max <= parameters.election_timeout / 2
+    has_earlier_release = is_near_enough and random.random() < 0.3
+    ids = range(1, parameters.nodes + 1)
+    return attrs.evolve(
+        parameters,
+        round_trip_max=round_trip_max,
+        move_every=random.choice((None, 1.0, 5.0)),
+        unmeasuring=tuple(node for node in ids if has_earlier_release and random.random() < 0.5),
+    )
+
+
+def draw_for_one_site(seed: int, nodes: int | None = None) -> Parameters:
+    """The parameters of a seed, without long links."""
     # A separate generator: otherwise, any change to the simulator would change the parameters of each seed.
     random = Random(f"parameters {seed}")
 
