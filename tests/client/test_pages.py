@@ -14,6 +14,7 @@ from yakt.client import BlockingClient, open_client
 from yakt.client.command_words import read_command
 from yakt.client.printing import print_replies
 from yakt.errors import RefusedError
+from yakt.line.declarations import COMMANDS
 from yakt.line.grammar import parse
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.properties import ROWS_MAX
@@ -59,6 +60,15 @@ def test_all_pages_form_one_reply_with_the_first_offset(run):
     assert run("topic list") == (0, [*(f"- topic name={name}" for name in NAMES), "OK count=2002 offset=7"], "")
     *rows, end = map(json.loads, run("topic list", "--json")[1])
     assert ([row["name"] for row in rows], end) == (NAMES, {"_": "ok", "count": 2002, "offset": 7})
+
+
+@pytest.mark.parametrize(
+    ("options", "awaited"), [([], [None, 6, 6]), (["min=2"], [2] * 3), (["read=local"], [None] * 3)]
+)
+def test_only_the_first_page_is_confirmed_by_the_leader(node, options, awaited):
+    assert cli.main(["topic", "list", *options]) == 0
+    assert [request.options.min_offset for [request] in node.service.seen] == awaited
+    assert {spec.kind for spec in COMMANDS if spec.paged} == {"read"}, "a list does not accept min="
 
 
 def test_a_past_state_is_read_in_the_largest_pages(node):

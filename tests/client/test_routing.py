@@ -52,6 +52,15 @@ def test_a_leader_that_is_not_reachable_from_here_gets_writes_through_the_others
     assert Attempts(WRITE, routing).line == f"{WRITE.line} forward=false"
 
 
+def test_a_write_whose_server_went_silent_needs_only_one_more_connection() -> None:
+    routing = Routing([A, B, C])
+    attempts = Attempts(WRITE, routing)
+    attempts.sent(A)
+    attempts.lost(A)
+    assert (routing.in_turn()[0], attempts.line) == (B, WRITE.line)
+    assert Attempts(WRITE, routing).line == f"{WRITE.line} forward=false"
+
+
 def test_pauses_grow_while_nobody_answers() -> None:
     attempts = Attempts(READ, Routing([A]))
     pauses = []

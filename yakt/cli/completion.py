@@ -11,15 +11,12 @@ from collections.abc import Iterator, Sequence
 from yakt.cli import SUBCOMMANDS, is_for_server, load_subcommand, subcommand_first
 from yakt.client.blocking_client import BlockingClient
 from yakt.client.command_words import split_options
-from yakt.client.completion import complete_line
+from yakt.client.completion import NAMES_TIMEOUT_S, complete_line
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE
 from yakt.errors import YaktError
 from yakt.line.completion import Suggestion
 from yakt.metadata.answers import Row
-
-ANSWER_S = 0.5
-"""How long to wait for the names that the cluster knows."""
 
 BASH = """\
 # Completion of yakt in bash. Save it as ~/.local/share/bash-completion/completions/yakt, or run
@@ -118,7 +115,7 @@ def _complete_for_server(words: Sequence[str], last: str) -> list[Suggestion]:
     servers, user, ca, cert, key = map(options.get, CONNECTION_OPTIONS)
     if not os.environ.get("YAKT_PASSWORD"):
         user = ""  # completion cannot prompt for a password
-    with BlockingClient(servers, timeout=ANSWER_S, ca=ca, cert=cert, key=key, user=user) as client:
+    with BlockingClient(servers, timeout=NAMES_TIMEOUT_S, ca=ca, cert=cert, key=key, user=user) as client:
 
         def ask(line: str) -> Sequence[Row]:
             try:

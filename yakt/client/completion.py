@@ -16,6 +16,8 @@ from yakt.metadata.config_keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEY
 Ask: TypeAlias = Callable[[str], Sequence[Row]]
 """Sends a line to a server; the rows of the reply, none if there is no answer."""
 
+NAMES_TIMEOUT_S = 2.5
+"""How long a completion waits for the cluster's names. With TLS and a login, a lookup takes five round trips."""
 NAMES_MAX = 1000
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.][A-Za-z0-9_.-]*")
 """Only names of this form are offered as completions. Any other name could inject a shell command or an option."""

@@ -68,11 +68,21 @@ class Pages:
             self._first_offset = parsed.pairs.get("offset")
         self._count += count
         if following is not None:
-            # A node may replay the log for each page of a past state, so those pages are as large as possible.
-            limit = f" limit={ROWS_MAX}" if has_option(self._first_line, "at") else ""
-            self.line = f"{self._first_line} after={json.dumps(following)}{limit}"
+            self.line = f"{self._first_line} after={json.dumps(following)}{self._options_of_later_pages()}"
             return None
         pairs = {**parsed.pairs, "count": self._count}
         if isinstance(self._first_offset, int):
             pairs["offset"] = self._first_offset
         return format_end(Answer(pairs), parsed.tag, "json" if end.startswith(b"{") else "kv").rstrip("\n").encode()
+
+    def _options_of_later_pages(self) -> str:
+        # A node may replay the log for each page of a past state, so those pages are as large as possible.
+        if has_option(self._first_line, "at"):
+            return f" limit={ROWS_MAX}"
+
+        # The first page has all that was acknowledged before the command. Any node that has reached the same offset
+        # can send the other pages without asking the leader again.
+        was_confirmed = not has_option(self._first_line, "read", "min")
+        if was_confirmed and isinstance(self._first_offset, int) and self._first_offset > 0:
+            return f" min={self._first_offset - 1}"
+        return ""

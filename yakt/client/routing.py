@@ -64,6 +64,9 @@ class Attempts:
         """
         self._problems[address] = "connection lost before the reply"
         self._routing.failed(address)
+        # A silent server has used up much of the timeout. On a long link, the rest may not suffice to be redirected and
+        # to log in a second time.
+        self._must_forward = True
         if not self._request.is_repeatable:
             raise self.failure()
 

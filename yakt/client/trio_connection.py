@@ -41,8 +41,8 @@ class TrioConnection:
     async def open(
         cls, address: Address, *, hello: str = "", tls: "ssl.SSLContext | None" = None, login: Login | None = None
     ) -> "TrioConnection":
-        """Connect within CONNECT_S, with TLS if there is a context for it. `hello` is sent first; its reply has to come
-        within that time too.
+        """Connect within CONNECT_S, with TLS if there is a context for it. `hello` is sent first; its reply may take as
+        long again.
 
         Then the connection logs in. Raises RefusedError if the user or the password is wrong.
         """
@@ -60,9 +60,10 @@ class TrioConnection:
 
     @classmethod
     async def _connect(cls, address: Address, hello: str, tls: "ssl.SSLContext | None") -> "TrioConnection":
-        with trio.move_on_after(CONNECT_S):
+        with trio.move_on_after(CONNECT_S) as limit:
             stream = await (_open_plain(address) if tls is None else _open_secure(address, tls))
             connection = cls(stream, address)
+            limit.deadline = trio.current_time() + CONNECT_S  # On a long link, TCP and TLS have used most of the time.
             try:
                 if hello:
                     connection.hello = await connection.ask(hello)

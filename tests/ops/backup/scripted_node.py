@@ -4,10 +4,11 @@ import socket
 import ssl
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Self
 
 Answer = Callable[[str], str | None]
-"""The reply to a line, without its last line feed; None closes the connection."""
+"""The reply to a line, without its last line feed; "" sends nothing, and None closes the connection."""
 HELLO = '{"_":"ok","version":1,"node":%d,"cluster":"demo","server":"yakt/%s","leader":1,"epoch":1}'
 
 
@@ -39,12 +40,12 @@ class ScriptedNode:
                 connection, _ = self._socket.accept()
             except OSError:
                 return
-            with connection, connection.makefile("rw") as lines:
+            # A client that gives up leaves the replies to its further requests unread.
+            with suppress(ConnectionError), connection, connection.makefile("r") as lines:
                 for line in lines:
                     self.asked.append(line.rstrip("\n"))
                     reply = self._hello if line.startswith("HELLO") else self._answer(line)
                     if reply is None:
                         connection.shutdown(socket.SHUT_RDWR)
                         break
-                    lines.write(f"{reply}\n")
-                    lines.flush()
+                    connection.sendall(f"{reply}\n".encode() if reply else b"")

@@ -134,7 +134,9 @@ def test_an_existing_file_is_kept_unless_told_otherwise(
 
 
 @pytest.mark.parametrize(
-    "trouble", [refusal("SNAPSHOT_NOT_FOUND"), None], ids=["the snapshot was deleted", "the connection was lost"]
+    "trouble",
+    [refusal("SNAPSHOT_NOT_FOUND"), None, f'{{"_":"part","data":"AAAA"}}\n{{"_":"ok","bytes":9999,"next":{PART + 3}}}'],
+    ids=["the snapshot was deleted", "the connection was lost", "a part is short"],
 )
 def test_a_download_that_cannot_go_on_begins_anew(trouble: str | None, stored: bytes, tmp_path: Path) -> None:
     path = tmp_path / "monday"
@@ -142,6 +144,24 @@ def test_a_download_that_cannot_go_on_begins_anew(trouble: str | None, stored: b
         assert cli.main(["snapshot", "save", str(path), "--server", node.address]) == 0
     assert len([line for line in node.asked if line.startswith("SNAPSHOT CREATE")]) == 2
     assert read_backup(path).image.hash == small_image().hash
+
+
+def test_parts_are_requested_without_waiting_for_the_earlier_ones(stored: bytes, tmp_path: Path) -> None:
+    answer = node_with(stored)
+    held = []
+
+    def answer_the_second_part_with_the_third(line):
+        held.append(answer(line))
+        if f"from={PART} " in line:
+            return ""
+        replies = "\n".join(held)
+        held.clear()
+        return replies
+
+    with ScriptedNode(answer_the_second_part_with_the_third) as node:
+        assert cli.main(["snapshot", "save", str(tmp_path / "monday"), "--server", node.address]) == 0
+    assert len([line for line in node.asked if line.startswith("SNAPSHOT CREATE")]) == 1
+    assert read_backup(tmp_path / "monday").image.hash == small_image().hash
 
 
 def test_the_next_server_is_asked_if_one_is_lost(stored: bytes, tmp_path: Path) -> None:

@@ -150,6 +150,7 @@ async def test_configs_and_hidden_topics_are_found_beyond_the_first_request(clus
         return response
 
     monkeypatch.setattr(reader, "RESOURCES_MAX", 1)
+    monkeypatch.setattr(reader, "CONFIGS_OF_TOPICS_MAX", 1)
     for name in "ab":
         cluster.create_topic(name, assignment=[[11]], configs={"min.insync.replicas": 1})
     assert sorted((await describe(cluster, lambda *words: words[2])).topic_configs) == ["a", "b"]

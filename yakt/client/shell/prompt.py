@@ -13,7 +13,7 @@ from prompt_toolkit.document import Document
 from prompt_toolkit.history import FileHistory, History, InMemoryHistory
 
 from yakt.client.blocking_client import BlockingClient
-from yakt.client.completion import complete_line
+from yakt.client.completion import NAMES_TIMEOUT_S, complete_line
 from yakt.client.login import Login
 from yakt.client.shell.cluster import CLIENT_NAME
 from yakt.client.shell.secrets import holds_secret
@@ -21,8 +21,6 @@ from yakt.errors import YaktError
 from yakt.metadata.answers import Row
 from yakt.net.address import Address
 
-NAMES_TIMEOUT_S = 0.5
-"""How long a completion waits for the names that the cluster knows."""
 NAMES_AGE_S = 2.0
 """How long looked-up names are cached."""
 

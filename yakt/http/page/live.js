@@ -82,10 +82,11 @@ let hasHistory = false;
 
 async function readQuorum() {
   if (state.isLost || !state.status) return;
-  const one = async (line) => (await ask([line], AbortSignal.timeout(4000)))[0];
+  const one = async (line) => (await ask([line], AbortSignal.timeout(8000)))[0];
   const { role, read_only: isReadOnly } = state.status;
-  const figures = hasHistory ? "QUORUM FIGURES timeout=900" : "QUORUM FIGURES history=true timeout=900";
-  const [shown, counted, health] = await Promise.all([role !== "reader" && one("QUORUM SHOW timeout=900"), !isReadOnly && one(figures), one("HEALTH")]);
+  const figures = hasHistory ? "QUORUM FIGURES timeout=900" : "QUORUM FIGURES history=true timeout=2000";
+  // A follower waits for the leader for half of the timeout of QUORUM SHOW, which must cover a long link.
+  const [shown, counted, health] = await Promise.all([role !== "reader" && one("QUORUM SHOW timeout=2000"), !isReadOnly && one(figures), one("HEALTH")]);
   if (shown.ok) state.quorum = { pairs: shown.pairs, rows: shown.rows };
   state.health = health.ok ? health.pairs : null;
   changed();

@@ -6,13 +6,14 @@ deleted the snapshot meanwhile, the download starts over, with a new snapshot.
 
 import time
 from base64 import b64decode
-from collections.abc import Callable, Sequence
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
 from typing import BinaryIO, NamedTuple
 
 from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.client.blocking_client import ReplyConnection
 from yakt.client.login import Login
-from yakt.client.replies import Reply
+from yakt.client.replies import Event, Reply, Result
 from yakt.client.tls import find_tls
 from yakt.errors import CodecError, NotReachedError, RefusedError, YaktError
 from yakt.ids import OffsetAndEpoch
@@ -32,6 +33,9 @@ MARGIN_S = 10.0
 """Extra seconds that a busy node is allowed for a reply."""
 WRITE_S = 3600.0
 """Seconds after which we give up waiting for a snapshot to be written."""
+PARTS_AHEAD = 32
+"""How many parts are requested before their replies are read. One at a time would give 0.6 MB/s at a 300 ms round trip.
+The node answers them one after the other, and only as fast as they are read."""
 MISSING_MAX = 2000
 """The maximum length of the reason that is stored in a partial backup."""
 
@@ -129,6 +133,7 @@ class _Download:
         self._connection = connection
         self._file = file
         self._report = report
+        self._unread: deque[Result] = deque()
 
     def run(self, *, is_local: bool, takes_part: bool) -> Downloaded:
         hello = self._connection.hello
@@ -149,6 +154,7 @@ class _Download:
         voters = tuple(row.value("id", int) for row in self._ask("QUORUM SHOW", CONFIRM_MS).rows if row.kind == "voter")
         tag = BackupTag(snapshot_id.offset, hello.value("cluster", str), voters, missing[-MISSING_MAX:])
         part = self._first_part(name, node, hello.value("server", str))
+        later_parts = self._parts_after(part, name)
         received = b""
         is_marked = False
         while True:
@@ -167,7 +173,23 @@ class _Download:
                 if not is_marked:
                     raise _LostError("the snapshot has no complete header")
                 return Downloaded(snapshot_id, node, missing)
-            part = self._ask(f"SNAPSHOT READ {name} from={position}", WAIT_MS)
+            part = next(later_parts)
+
+    def _parts_after(self, first: Reply, name: str) -> Iterator[Reply]:
+        """The remaining parts, in order. A node sends parts of one size, so the first tells where all others start."""
+        size = first.value("bytes", int)
+        part_size = first.value("next", int)
+        requested_end = part_size
+        for start in range(part_size, size, part_size):
+            while requested_end < min(size, start + PARTS_AHEAD * part_size):
+                self._send(f"SNAPSHOT READ {name} from={requested_end}", WAIT_MS)
+                requested_end += part_size
+
+            part = self._receive(WAIT_MS)
+            expected_next = start + part_size if start + part_size < size else None
+            if part.optional("next", int) != expected_next:
+                raise _LostError(f"the part at byte {start} does not have the size of the first part")
+            yield part
 
     def _first_part(self, name: str, node: int, release: str) -> Reply:
         """Wait until the snapshot is written."""
@@ -187,8 +209,18 @@ class _Download:
                 self._report(f"{node_name(node)} is writing the snapshot ({waited_s:.0f} s)")
 
     def _ask(self, line: str, timeout_ms: int) -> Reply:
+        self._send(line, timeout_ms)
+        return self._receive(timeout_ms)
+
+    def _send(self, line: str, timeout_ms: int) -> None:
+        self._connection.send(f"{line} timeout={timeout_ms}", deadline=time.monotonic() + MARGIN_S)
+
+    def _receive(self, timeout_ms: int) -> Reply:
+        """The reply to the oldest request that has none yet."""
         deadline = time.monotonic() + timeout_ms / 1000 + MARGIN_S
-        result = self._connection.ask(f"{line} timeout={timeout_ms}", deadline)
+        while not self._unread:
+            self._unread.extend(item for item in self._connection.receive(deadline) if not isinstance(item, Event))
+        result = self._unread.popleft()
         if isinstance(result, RefusedError):
             if result.code == "SNAPSHOT_NOT_FOUND":
                 raise _LostError(str(result))

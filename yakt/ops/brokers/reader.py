@@ -34,6 +34,8 @@ from yakt.ops.brokers.liveness import NO_KRAFT, Liveness, Prober, ask_briefly, a
 from yakt.ops.brokers.model import LIST_KEYS, RATE_KEYS, LogDir, undescribed
 
 ATTEMPTS = 3
+CONFIGS_OF_TOPICS_MAX = 1000
+"""The topics in one DescribeConfigs request. Each request takes a round trip, and only a few keys are returned."""
 KEYS = (MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION)
 REPLICATION_KEYS = (REPLICA_LAG, DEFAULT_REPLICATION, *RATE_KEYS)
 AUTHORIZER = "authorizer.class.name"
@@ -208,7 +210,7 @@ class _Reading:
     async def _topic_configs(self, names: Sequence[str], short: set[str]) -> dict[str, dict[str, str]]:
         """The values of `KEYS`, and also the throttled replicas of the `short` topics, which are under-replicated."""
         found = {}
-        for chunk in chunks(names, RESOURCES_MAX):
+        for chunk in chunks(names, CONFIGS_OF_TOPICS_MAX):
             resources = tuple(
                 configs.DescribeConfigsResource(TOPIC_CONFIG, name, KEYS + LIST_KEYS if name in short else KEYS)
                 for name in chunk
