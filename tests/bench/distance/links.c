@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MAX_SITES = 16, MAX_FRAME = 1600, MAX_BYTES_IN_FLIGHT = 64 << 20, FRAMES_PER_PASS = 64 };
+enum { MAX_SITES = 36, MAX_FRAME = 1600, MAX_BYTES_IN_FLIGHT = 64 << 20, FRAMES_PER_PASS = 64 };
 enum { TYPE_AT = 12, SOURCE_AT = 29, DESTINATION_AT = 33, TYPE_IPV4 = 0x0800, TYPE_ARP = 0x0806 };
 
 struct frame {

@@ -26,7 +26,7 @@ from attrs.validators import ge, gt, le, optional
 
 from tests.bench.degraded import network
 
-MAX_SITES = 15
+MAX_SITES = 35
 _TUN = "/dev/net/tun"
 _TUNSETIFF = 0x400454CA
 _IFF_TAP = 0x0002
