@@ -96,9 +96,9 @@ def test_operations_that_imply_others(given: str, asked: str, expected: bool) ->
 
 
 REFUSED_TO_EVERYBODY = {
-    apis.CREATE_DELEGATION_TOKEN: 64,
-    apis.RENEW_DELEGATION_TOKEN: 64,
-    apis.EXPIRE_DELEGATION_TOKEN: 64,
+    apis.CREATE_DELEGATION_TOKEN: 61,
+    apis.RENEW_DELEGATION_TOKEN: 61,
+    apis.EXPIRE_DELEGATION_TOKEN: 61,
 }
 
 
@@ -122,7 +122,7 @@ async def test_a_forwarded_request_without_permission_is_refused(server: KafkaSe
     response = await client.forward("a", api, api.max_version, sample(api.request, api.max_version))
     codes = error_codes(response)
     if api in REFUSED_TO_EVERYBODY:
-        assert codes == {64}
+        assert codes == {61}
         return
     assert codes
     assert codes <= {29, 30, 31}
