@@ -7,6 +7,7 @@ from tests.node.cluster import parse
 from yakt.kafka import apis
 from yakt.kafka.messages import configs, topics
 from yakt.metadata import commands as c
+from yakt.metadata.broker_properties import parse_properties
 from yakt.metadata.entities import Entity
 from yakt.metadata.request import Request
 
@@ -181,3 +182,15 @@ async def test_defaults_come_from_the_nodes_file_unless_the_log_has_others():
         "log.retention.bytes": ("7", 3),
         "group.consumer.session.timeout.ms": ("50000", 4),
     }
+
+
+async def test_a_new_topic_reports_every_default_of_the_brokers_properties(autojump_clock):
+    entries = ["log.roll.hours=2", "log.roll.jitter.ms=123", "log.roll.jitter.hours=1", "message.max.bytes=5000000"]
+    async with running_server(broker_properties=parse_properties(entries)) as server:
+        client = await server.connect()
+        await server.service.submit(parse("BROKER REGISTER 11 host=b port=9092 alive=true"))
+        creation = topics.CreateTopicsRequest((topics.CreatableTopic("t", 1, 1),))
+        (topic,) = (await client.ask(apis.CREATE_TOPICS, 7, creation)).topics
+
+    static = {config.name: config.value for config in topic.configs if config.config_source == 4}
+    assert static == {"segment.ms": "7200000", "segment.jitter.ms": "123", "max.message.bytes": "5000000"}

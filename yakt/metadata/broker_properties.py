@@ -1,6 +1,6 @@
-"""The properties from the brokers' files on which it depends whether a config of a topic or a group is valid.
+"""The properties from the brokers' files that give the configs of topics and groups their defaults and limits.
 
-Kafka's controller takes these defaults and limits from its own file. A node has them in `broker_properties`.
+Kafka's controller takes these properties from its own file. A node has them in `broker_properties`.
 """
 
 from collections.abc import Iterable, Mapping
@@ -11,24 +11,44 @@ from yakt.metadata.config_keys import GROUP_KEYS, JAVA_BLANKS, LONG_MAX, RELATED
 from yakt.metadata.errors import nearest
 from yakt.metadata.secret_text import without_secrets
 
+_WITH_OWN_SETTING = ("min.insync.replicas", "unclean.leader.election.enable")
 _DEFAULT_OF = {
-    **{BROKER_SYNONYMS[key]: key for key in RELATED_KEYS if key in BROKER_SYNONYMS},
+    **{name: key for key, name in BROKER_SYNONYMS.items() if key not in _WITH_OWN_SETTING},
     **{f"group.{key}": key for key in RELATED_KEYS if key in GROUP_KEYS},
 }
 """By property, the config of topics or groups whose default it is."""
-_RETENTION_UNITS_MS = {"log.retention.hours": 3_600_000, "log.retention.minutes": 60_000, "log.retention.ms": 1}
-"""A later one takes precedence, and any negative value means that there is no limit."""
+_DURATIONS = {
+    "log.retention.hours": ("retention.ms", 3_600_000),
+    "log.retention.minutes": ("retention.ms", 60_000),
+    "log.retention.ms": ("retention.ms", 1),
+    "log.roll.hours": ("segment.ms", 3_600_000),
+    "log.roll.ms": ("segment.ms", 1),
+    "log.roll.jitter.hours": ("segment.jitter.ms", 3_600_000),
+    "log.roll.jitter.ms": ("segment.jitter.ms", 1),
+    "log.flush.scheduler.interval.ms": ("flush.ms", 1),
+    "log.flush.interval.ms": ("flush.ms", 1),
+}
+"""The defaults that have several properties: the config, and the unit in ms. A later property takes precedence."""
 _LIMITS = [key.check for key in GROUP_KEYS.values() if isinstance(key.check, Limits)]
 PROPERTIES: Mapping[str, Check] = {
     **{
         name: TOPIC_KEYS[key].check if key in TOPIC_KEYS else config_keys.int_from(1)
         for name, key in _DEFAULT_OF.items()
     },
-    **dict.fromkeys(_RETENTION_UNITS_MS, config_keys.long_from(-LONG_MAX)),
+    **{
+        # Any negative retention means that there is no limit.
+        name: config_keys.long_from(-LONG_MAX) if key == "retention.ms" else TOPIC_KEYS[key].check
+        for name, (key, _) in _DURATIONS.items()
+    },
     **{name: config_keys.int_from(0) for limits in _LIMITS for name in limits.properties},
     config_keys.STREAMS_ASSIGNORS: config_keys.no_empty_part,
 }
 """The properties that matter, each with the rule for its value."""
+ONLY_REPORTED = frozenset(
+    {name for name, key in _DEFAULT_OF.items() if key not in RELATED_KEYS}
+    | {name for name, (key, _) in _DURATIONS.items() if key not in RELATED_KEYS}
+)
+"""The properties on which the validity of no config depends. CreateTopics reports them as the topic's defaults."""
 
 
 def parse_properties(entries: Iterable[str]) -> dict[str, str]:
@@ -57,7 +77,7 @@ def defaults_of(properties: Mapping[str, str], dynamic: Mapping[str, str]) -> di
         if _DEFAULT_OF.get(name) in TOPIC_KEYS and PROPERTIES[name](value) is None:
             merged[name] = value.strip(JAVA_BLANKS)
     defaults = {_DEFAULT_OF[name]: value for name, value in merged.items() if name in _DEFAULT_OF}
-    for name, unit_ms in _RETENTION_UNITS_MS.items():
+    for name, (key, unit_ms) in _DURATIONS.items():
         if name in merged:
-            defaults["retention.ms"] = str(max(-1, int(merged[name]) * unit_ms))
+            defaults[key] = str(max(-1, int(merged[name]) * unit_ms))
     return defaults

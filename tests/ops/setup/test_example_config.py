@@ -84,6 +84,11 @@ def test_the_limits_and_defaults_of_validation_reach_the_controller(translate: T
     assert "Not a number" in translate(CONTROLLER + "log.retention.hours=90d\n", fails=True)
 
 
+def test_defaults_of_topics_are_carried_over_unless_only_older_brokers_accept_them(translate: Translate) -> None:
+    assert "log.segment.bytes" in translate(CONTROLLER + "message.max.bytes=5000000\nlog.segment.bytes=1\n")
+    assert controller_settings(written()).broker_properties == {"message.max.bytes": "5000000"}
+
+
 def test_the_interval_of_leader_balancing_is_converted_from_seconds(translate: Translate) -> None:
     assert "7 of the 7 properties carry over" in translate(CONTROLLER + "leader.imbalance.check.interval.seconds=30\n")
     assert written().controller.leader_rebalance_interval_ms == 30_000

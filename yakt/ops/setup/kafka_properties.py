@@ -14,7 +14,7 @@ import attrs
 
 from yakt.errors import ConfigError
 from yakt.image.access import AccessRules
-from yakt.metadata.broker_properties import PROPERTIES, parse_properties
+from yakt.metadata.broker_properties import ONLY_REPORTED, PROPERTIES, parse_properties
 from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX, split_list
 from yakt.metadata.rows import PROTOCOLS
 from yakt.net.address import Address
@@ -189,7 +189,9 @@ class Translation:
                 self.left.setdefault(key, advice)
 
     def _broker_properties(self) -> None:
-        entries = [f"{key}={value}" for key in sorted(PROPERTIES) if (value := self._take(key))]
+        # Older brokers accept defaults that 4.4 refuses, such as tiny segments. Those must not prevent a migration.
+        unusable = {key for key in ONLY_REPORTED & self.properties.keys() if PROPERTIES[key](self.properties[key])}
+        entries = [f"{key}={value}" for key in sorted(PROPERTIES.keys() - unusable) if (value := self._take(key))]
         try:
             if parse_properties(entries):
                 self.tables.setdefault("controller", {})["broker_properties"] = entries
