@@ -400,6 +400,8 @@ class Dispatcher:
         response = shared.message
         if response.high_watermark is not None:
             self._last_high_watermark = response.high_watermark
+        if header.version in shared.encodings:  # That holds for all but the first broker after a commit.
+            return shared.encodings[header.version]
         return _encode_once(header, shared, lambda: fetch.answer_fetch(response, self._settings.find_address))
 
     def _is_dead_end(self, response: FetchResponse | FetchSnapshotResponse) -> bool:
