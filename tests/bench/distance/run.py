@@ -1,5 +1,6 @@
 """Starts a quorum of each system, and takes all of them through the scenarios. This runs within `run_isolated`."""
 
+import os
 import signal
 import sys
 from argparse import Namespace
@@ -43,7 +44,8 @@ async def run(options: Namespace, directory: Path) -> None:
         for scenario in chosen_scenarios(options):
             syncs.delay(scenario.sync_ms)
             rounds = await _measure_rounds(scenario, quorums, options)
-            print(f"\n{table(scenario.title, rounds)}", flush=True)
+            title = f"{scenario.title} (load average {os.getloadavg()[0]:.1f})"
+            print(f"\n{table(title, rounds)}", flush=True)
             has_failed |= any({} in own for own in rounds.values())
     if has_failed:
         sys.exit(1)
