@@ -1,20 +1,22 @@
 """Checks that the cluster served during the faults as far as the manual promises, and healed afterwards. Pure.
 
 Every outage counts towards the figure. An outage is also a violation if it lasts through OUTAGE_MAX_S in which the
-cluster could have ended it: no new fault began, the quorum worked, and at most one broker had faults, all of which the
-controller can notice.
+cluster could have ended it: no new fault began, the quorum worked, and at most one broker or the brokers of one site
+had faults, all of which the controller can notice.
 """
 
 import itertools
 from collections.abc import Iterator
 
 from tests.faults.history import ACKS_1, PARTITIONS, TOPIC, Event, History, Metadata
-from tests.faults.schedule import BROKERS, CLIENTS, CONTROLLERS, OPERATIONS, Kind
+from tests.faults.schedule import BROKERS, CLIENTS, CONTROLLERS, ENDS_PROCESS, OPERATIONS, Kind, site_of
 
 GAP_S = 2.0
 """A shorter time between two acknowledgements is no outage."""
 OUTAGE_MAX_S = 45.0
 SESSION_S = 9.0
+EARLY_S = SESSION_S / 2
+"""A session cannot end this soon after a fault began, even if the last heartbeat before it was late."""
 RECOVERY_S = 15.0
 """A broker counts as healthy this long after its fault, when its session and its attempts to connect have timed out."""
 
@@ -40,6 +42,8 @@ def violations(history: History) -> Iterator[str]:
         for at, broker in moments:
             if _is_healthy(history, broker, at, observers) and _quorum_works(history, (at - SESSION_S, at)):
                 yield f"the healthy broker {broker} was {verb} at {at - history.start:.0f} s"
+            elif verb == "fenced" and _is_early(history, broker, at):
+                yield f"the running broker {broker} was fenced at {at - history.start:.0f} s, before its session ended"
     for partition in PARTITIONS:
         for outage in outages(history, partition):
             if any(_could_serve(history, partition, outage, span) for span in _calm_spans(history, outage)):
@@ -49,13 +53,22 @@ def violations(history: History) -> Iterator[str]:
 
 def fencings_without_quorum(history: History) -> int:
     """How often a healthy broker was fenced while two controllers had faults."""
+    return _count_without_quorum(history, history.metadata.fencings)
+
+
+def demotions_without_quorum(history: History) -> int:
+    """How often a healthy broker was demoted while two controllers had faults."""
+    return _count_without_quorum(history, history.metadata.demotions)
+
+
+def _count_without_quorum(history: History, decisions: list[tuple[float, int]]) -> int:
     return sum(
         _is_healthy(history, broker, at) and not _quorum_works(history, (at - SESSION_S, at))
-        for at, broker in history.metadata.fencings
+        for at, broker in decisions
     )
 
 
-def unhealed(metadata: Metadata) -> Iterator[str]:
+def unhealed(metadata: Metadata, *, any_leader: bool = False) -> Iterator[str]:
     yield from (f"broker {one} is fenced" for one in sorted(metadata.fenced))
     yield from (f"broker {one} is demoted" for one in sorted(metadata.demoted))
     for name, (*_, state) in metadata.partitions.items():
@@ -63,11 +76,11 @@ def unhealed(metadata: Metadata) -> Iterator[str]:
             yield f"{name} has the replicas {state.replicas}, but the ISR {state.isr}"
         elif state.is_moving:
             yield f"{name} is still being reassigned"
-        elif state.leader != state.replicas[0]:
+        elif state.leader != state.replicas[0] and not any_leader:
             yield f"{name} is not led by its preferred replica"
 
 
-def _faults(history: History, servers: tuple[int, ...], span: Span) -> list[Event]:
+def faults_of(history: History, servers: tuple[int, ...], span: Span) -> list[Event]:
     """The faults of these servers. A voter that is removed is as useless to the quorum as one that is down."""
     events = (one for one in history.events if one.server in servers and one.overlaps(*span))
     return [one for one in events if one.kind not in OPERATIONS or _may_have_removed_voter(one)]
@@ -80,19 +93,26 @@ def _may_have_removed_voter(event: Event) -> bool:
 def _is_healthy(history: History, broker: int, at: float, observers: tuple[int, ...] = CONTROLLERS) -> bool:
     """A controller that has lost all brokers is at fault, but a single link may as well be broken at the broker."""
     span = (at - RECOVERY_S, at)
-    links = [one for one in _faults(history, observers, span) if one.peers == (broker,)]
-    return not links and all(one.peers == (CLIENTS,) for one in _faults(history, (broker,), span))
+    links = [one for one in faults_of(history, observers, span) if one.peers == (broker,)]
+    return not links and all(one.peers == (CLIENTS,) for one in faults_of(history, (broker,), span))
+
+
+def _is_early(history: History, broker: int, at: float) -> bool:
+    """Whether the broker's process ran, and all faults that could keep its heartbeats away had only just begun."""
+    faults = faults_of(history, (broker, *CONTROLLERS), (at - RECOVERY_S, at))
+    has_ended = any(fault.server == broker and fault.kind in ENDS_PROCESS for fault in faults)
+    return not has_ended and all(fault.start > at - EARLY_S for fault in faults)
 
 
 def _quorum_works(history: History, span: Span) -> bool:
     """Whether at most one controller had a fault at each moment."""
-    pairs = itertools.combinations(_faults(history, CONTROLLERS, span), 2)
+    pairs = itertools.combinations(faults_of(history, CONTROLLERS, span), 2)
     return not any(one.server != other.server and one.overlaps(other.start, other.end) for one, other in pairs)
 
 
 def _calm_spans(history: History, outage: Span) -> Iterator[Span]:
     """The parts of an outage that last OUTAGE_MAX_S, and in which no step begins and no broker returns."""
-    returns = [one.end for one in _faults(history, BROKERS, outage)]
+    returns = [one.end for one in faults_of(history, BROKERS, outage)]
     disturbances = [*(one.start for one in history.events), *returns]
     for start in (outage[0], *disturbances, *(one.end for one in history.events)):
         end = start + OUTAGE_MAX_S
@@ -101,9 +121,11 @@ def _calm_spans(history: History, outage: Span) -> Iterator[Span]:
 
 
 def _could_serve(history: History, partition: int, outage: Span, span: Span) -> bool:
-    faults = _faults(history, BROKERS, span)
+    faults = faults_of(history, BROKERS, span)
     faulty = {one.server for one in faults}
-    if len(faulty) > 1 or not _quorum_works(history, span):
+    # No partition has two replicas in one site.
+    failure_domains = set(map(site_of, faulty)) if history.options.has_sites else faulty
+    if len(failure_domains) > 1 or not _quorum_works(history, span):
         return False
     if any(_shows_no_sign(one, faults, history.options.dropped) for one in faults):
         return False
@@ -113,7 +135,7 @@ def _could_serve(history: History, partition: int, outage: Span, span: Span) -> 
     state = history.metadata.state_at(partition, span[1])
     since = min(outage[0], *(one.start for one in faults)) - RECOVERY_S
     others = tuple(set(state.replicas) - faulty)
-    return bool({*state.isr, *state.elr} - faulty) or not _faults(history, others, (since, span[0]))
+    return bool({*state.isr, *state.elr} - faulty) or not faults_of(history, others, (since, span[0]))
 
 
 def _shows_no_sign(fault: Event, faults: list[Event], acts_on_dropped: bool) -> bool:

@@ -5,16 +5,18 @@ import os
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import trio
+from confluent_kafka import ElectionType, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.bench import crashes
 from tests.faults import security
 from tests.faults.cluster import TIMEOUTS, Cluster, Program
 from tests.faults.history import ACKS_1, JAVA, LEDGER, LEDGER_PARTITIONS, LIBRDKAFKA, PARTITIONS, TOPIC, Answers, Write
-from tests.faults.schedule import BROKERS
+from tests.faults.placement import first_replicas
 from tests.support.polling import until
 
 INTERVAL_MS = 500
@@ -56,26 +58,37 @@ class Clients:
         librdkafka += [f"{name}={value}" for name, value in self.librdkafka_settings.items()]
         return [java, [*librdkafka, "enable.idempotence=true"], [*librdkafka, "acks=1", f"client.id={ACKS_1}"]]
 
-    async def start(self) -> None:
+    async def compile(self) -> None:
         cluster = self._cluster
-        await trio.to_thread.run_sync(self._create_topics)
         sources = [_PRODUCERS / "Produce.java", Path(__file__).with_name("Clients.java")]
         options = ["-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{cluster.java.jars}/*", "-d", cluster.directory]
         await trio.run_process(["javac", *options, *sources])
-        await cluster.start_all(self.processes)
+
+    async def start(self) -> None:
+        await trio.to_thread.run_sync(self._create_topics)
+        await self._cluster.start_all(self.processes)
         await until(lambda: self.stuck_since(0), lambda stuck: not stuck)
 
     def _create_topics(self) -> None:
-        """Each broker leads two partitions, with different followers."""
-        rings = [order[first:] + order[:first] for order in (BROKERS, BROKERS[::-1]) for first in range(len(BROKERS))]
-        config = {"unclean.leader.election.enable": str(self._cluster.options.unclean).lower()}
+        replicas = [first_replicas(partition, self._cluster.options.has_sites) for partition in PARTITIONS]
+        common = {"unclean.leader.election.enable": str(self._cluster.options.unclean).lower()}
+        timed = {**common, "message.timestamp.type": "LogAppendTime"}  # markers.py relies on these times.
         topics = [
-            NewTopic(name, len(numbers), replica_assignment=[list(rings[one][:3]) for one in numbers], config=config)
-            for name, numbers in {TOPIC: PARTITIONS, LEDGER: LEDGER_PARTITIONS}.items()
+            NewTopic(name, len(numbers), replica_assignment=replicas[: len(numbers)], config=config)
+            for name, numbers, config in ((TOPIC, PARTITIONS, common), (LEDGER, LEDGER_PARTITIONS, timed))
         ]
-        admin = AdminClient({"bootstrap.servers": self._cluster.bootstrap, "log_level": 0, **self.librdkafka_settings})
+        admin = self._admin()
         for created in admin.create_topics(topics).values():
             created.result()
+
+    def elect_preferred_leaders(self) -> None:
+        """Blocks. The caller sees in the metadata log whether the elections took place."""
+        admin = self._admin()
+        with suppress(KafkaException):
+            admin.elect_leaders(ElectionType.PREFERRED, request_timeout=10, operation_timeout=5).result()
+
+    def _admin(self) -> AdminClient:
+        return AdminClient({"bootstrap.servers": self._cluster.bootstrap, "log_level": 0, **self.librdkafka_settings})
 
     def restart_librdkafka(self) -> None:
         """A fatal error of a producer is already a violation, and should not also look like a stuck cluster."""

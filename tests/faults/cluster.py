@@ -13,10 +13,11 @@ import trio
 from tests.bench.crashes.cluster import STEP_S, say
 from tests.bench.degraded.cluster import YAKT, with_short_timeouts
 from tests.bench.degraded.network import BRIDGE_HOST, open_machine
+from tests.bench.distance.links import Link, open_sites
 from tests.faults import security
 from tests.faults.history import History, Metadata
 from tests.faults.metadata_log import newest_metadata, read_batches
-from tests.faults.schedule import BROKERS, CLIENTS, CONTROLLERS
+from tests.faults.schedule import BROKERS, CLIENTS, CONTROLLERS, SITES, site_of
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.hanging_disk import HangingDisk
 from tests.kafka.lab.kafka_controller import AT_3_9, UntunedController
@@ -63,6 +64,8 @@ class Cluster:
         self.java = with_class_data(find_release(NEWEST, say))
         self.machines = {one: closing.enter_context(open_machine(100 + one)) for one in (*CONTROLLERS, *BROKERS)}
         self.hosts = {CLIENTS: BRIDGE_HOST} | {one: machine.host for one, machine in self.machines.items()}
+        if self.options.has_sites:
+            self._spread_over_sites(closing)
         self.bootstrap = ",".join(f"{self.hosts[one]}:{BROKER_PORT}" for one in BROKERS)
         self.certs = directory / "certs" if self.options.secure else None
         self.servers: dict[int, processes.Process] = {}
@@ -115,9 +118,22 @@ class Cluster:
     def metadata(self) -> Metadata:
         return newest_metadata(self.metadata_logs().values())
 
+    def segments(self, broker: int, topic: str, partition: int) -> bytes:
+        """The log of one replica."""
+        paths = self.servers[broker].data[1].glob(f"{topic}-{partition}/*.log")
+        return b"".join(path.read_bytes() for path in sorted(paths))
+
     def identity(self, noun: str, number: int) -> dict:
         """The common arguments of a process, whose unexpected end is a problem."""
         return {"id": number, "noun": noun, "log_path": self.directory / f"{noun}{number}.log", "report": self._report}
+
+    def _spread_over_sites(self, closing: ExitStack) -> None:
+        """The clients are equally far from all sites, so they outlive the loss of any."""
+        places = {**SITES, "clients": (CLIENTS,)}
+        link = Link(self.options.round_trip_ms, self.options.jitter_ms)
+        sites = closing.enter_context(open_sites(places, link))
+        for name, members in places.items():
+            sites.place(name, *(self.hosts[member] for member in members))
 
     def _report(self, text: str) -> None:
         if "unexpectedly" in text:
@@ -137,7 +153,7 @@ class Cluster:
             settings.append('demote_brokers_on = ["stalled", "unreachable", "dropped"]\n')
         if self.options.compare:
             settings.append("[quorum]\nelection_timeout_ms = 1000\nfetch_timeout_ms = 2000\n")  # Kafka's defaults
-        elif not self.options.commit:
+        elif not self.options.commit and not self.options.static_quorum:
             # Kafka's controllers get a static quorum here, and so does an earlier release, whose manual set one up.
             settings.append(_table("[quorum]", recommended.DYNAMIC_QUORUM))
         if self.certs:
@@ -190,6 +206,8 @@ class Cluster:
             # A broker that starts during a fault waits, instead of relying on a service manager.
             "initial.broker.registration.timeout.ms": "3600000",
         }
+        if self.options.has_sites:
+            broker.more["broker.rack"] = site_of(number)
         if self.options.commit:
             del broker.more["controller.socket.timeout.ms"]  # The manuals up to 0.7.0 do not recommend it.
         if self.certs:

@@ -16,7 +16,7 @@ from tests.faults.history import (
     PartitionState,
     Write,
 )
-from tests.faults.schedule import GROUPS, parse_steps
+from tests.faults.schedule import GROUPS, parse_steps, victims
 
 IN_SYNC = PartitionState(0, 11, (11, 12, 13), (11, 12, 13))
 
@@ -50,6 +50,7 @@ def events(steps):
     found = []
     for step in parse_steps(steps.replace(";", "\n")) if steps else ():
         peers = [int(step.peer)] if step.peer.isdigit() else GROUPS.get(step.peer, ())
-        server = int(step.target)
-        found.append(Event(step.kind, server, step.start, step.end, tuple(one for one in peers if one != server)))
+        target = int(step.target)
+        for server, lost in victims(step.kind, target, tuple(one for one in peers if one != target)).items():
+            found.append(Event(step.kind, server, step.start, step.end, lost))
     return found

@@ -5,7 +5,7 @@ All times are seconds since 1970, from the one clock that all processes share.
 
 from msgspec import Struct, field
 
-from tests.faults.schedule import Kind
+from tests.faults.schedule import Kind, Step
 
 TOPIC = "orders"
 PARTITIONS = range(8)
@@ -15,6 +15,8 @@ LEDGER_PARTITIONS = range(2)
 JAVA = "java"
 LIBRDKAFKA = "librdkafka"
 ACKS_1 = "acks1"
+COMMIT = "commit"
+ABORT = "abort"
 
 
 class Options(Struct, frozen=True):
@@ -26,7 +28,15 @@ class Options(Struct, frozen=True):
     secure: bool = False
     dropped: bool = False
     unclean: bool = False
+    static_quorum: bool = False
+    elect: bool = False
     commit: str | None = None
+    round_trip_ms: float | None = None
+    jitter_ms: float = 0
+
+    @property
+    def has_sites(self) -> bool:
+        return self.round_trip_ms is not None
 
 
 class Event(Struct):
@@ -60,6 +70,17 @@ class Write(Struct, frozen=True, array_like=True):
     @property
     def sent_at(self) -> float:
         return int(self.value.partition("-")[2]) / 1000
+
+
+class LedgerEntry(Struct, frozen=True, array_like=True):
+    """What a leader has appended to a partition of the ledger: the number of a transaction, COMMIT or ABORT."""
+
+    at: float
+    value: str
+
+    @property
+    def is_marker(self) -> bool:
+        return self.value in (COMMIT, ABORT)
 
 
 class PartitionState(Struct, frozen=True):
@@ -102,6 +123,11 @@ class Answers(Struct):
 
 class History(Struct):
     options: Options
+    name: str = ""
+    """The seed or the file that the steps come from."""
+    steps: list[Step] = field(default_factory=list)
+    durations: dict[str, float] = field(default_factory=dict)
+    """The seconds that each stage of the run took."""
     start: float = 0
     end: float = 0
     """When the cluster had healed, or the test stopped waiting for that."""
@@ -112,7 +138,9 @@ class History(Struct):
     records: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     """By topic, the partition and value of the committed records that were read at the end, in log order."""
     metadata: Metadata = field(default_factory=Metadata)
-    skipped_markers: int = 0
-    """How often a broker logged that it left out the end of a transaction in a partition."""
+    skips: list[tuple[float, int]] = field(default_factory=list)
+    """The time and the partition of each transaction marker that a broker logged as skipped."""
+    ledger_logs: dict[int, list[LedgerEntry]] = field(default_factory=dict)
+    """By partition, the contents of its last leader's files."""
     problems: list[str] = field(default_factory=list)
     """What needs no judgement, such as a traceback or an ISR that never filled."""

@@ -18,7 +18,7 @@ from tests.faults.cluster import BROKER_PORT, CONTROLLER_PORT, PEER_PORT, Cluste
 from tests.faults.history import Event, History
 from tests.faults.report import describe_event
 from tests.faults.safety import survives_loss
-from tests.faults.schedule import LINK_FAULTS, Kind
+from tests.faults.schedule import BROKERS, LINK_FAULTS, Kind
 
 SHUTDOWN_S = 30
 """A server that has not stopped by then is killed, as in Kubernetes."""
@@ -46,18 +46,21 @@ class Injector:
     async def inject(self, kind: Kind, server: int, seconds: float, peers: tuple[int, ...] = ()) -> None:
         """Returns when the fault is over."""
         with self.recorded(kind, server, peers) as event:
-            if kind in LINK_FAULTS:
-                await self._break_link(event, seconds)
+            if kind in (*LINK_FAULTS, Kind.CUT_SITE):
+                with self._broken_links(event):
+                    await trio.sleep(seconds)
             elif kind in (Kind.HANG_DISK, Kind.HANG_SYNCS, Kind.HANG_DATA_DISK):
                 directories = self._cluster.servers[server].data[1:] if kind is Kind.HANG_DATA_DISK else ()
                 with self._cluster.disks[server].hanging(*directories, only_syncs=kind is Kind.HANG_SYNCS):
                     await trio.sleep(seconds)
             else:
                 async with self._turns[server]:
-                    await self._interrupt(event, seconds)
+                    stop = self._power_off if kind is Kind.POWER_OFF_SITE else self._interrupt
+                    await stop(event, seconds)
                 await self._cluster.servers[server].wait_while("starting")
 
-    async def _break_link(self, event: Event, seconds: float) -> None:
+    @contextmanager
+    def _broken_links(self, event: Event) -> Iterator[None]:
         machine = self._cluster.machines[event.server]
         hosts = [self._cluster.hosts[one] for one in event.peers]
         incoming, outgoing = (f"ip {field} {{ {', '.join(hosts)} }}" for field in ("saddr", "daddr"))
@@ -74,8 +77,24 @@ class Injector:
                 outgoing += f" tcp sport . tcp dport {{ {ports} }}"
         table = next(self._tables)
         machine.drop(incoming, outgoing, table)
-        await trio.sleep(seconds)
+        yield
         machine.heal(table)
+
+    async def _power_off(self, event: Event, seconds: float) -> None:
+        process = self._cluster.servers[event.server]
+        is_broker = event.server in BROKERS
+        flushed = _segment_sizes(process.data[1]) if is_broker else {}
+        await trio.sleep(UNFLUSHED_S)
+
+        # A machine without power closes no connection and refuses none, so nobody can tell that the process has ended.
+        with self._broken_links(event):
+            if process.state != "down":
+                await process.kill()
+            await trio.sleep(seconds)
+
+        if is_broker:
+            self._lose_records(event, flushed)
+        process.start(self._cluster.nursery)
 
     async def _interrupt(self, event: Event, seconds: float) -> None:
         process = self._cluster.servers[event.server]
@@ -102,7 +121,8 @@ class Injector:
         ongoing = [one for one in self._history.events if one.end == math.inf]
         if not survives_loss(event.server, self._cluster.metadata(), ongoing):
             say(f"broker {event.server} keeps its records, because no other replica is sure to have them")
-            event.kind = Kind.KILL
+            if event.kind is not Kind.POWER_OFF_SITE:
+                event.kind = Kind.KILL
         elif event.kind is Kind.LOSE_DISK:
             for directory in self._cluster.servers[event.server].data:
                 shutil.rmtree(directory)

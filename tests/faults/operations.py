@@ -4,11 +4,12 @@ import itertools
 
 import trio
 
+from tests.faults import placement
 from tests.faults.clients import Clients
 from tests.faults.cluster import Cluster, Program
 from tests.faults.history import PARTITIONS, TOPIC, Event
 from tests.faults.injection import Injector
-from tests.faults.schedule import BROKERS, Kind
+from tests.faults.schedule import Kind
 from tests.support.releases import run_release
 from yakt.errors import RefusedError, YaktError
 
@@ -58,13 +59,9 @@ class Operator:
             await trio.sleep(2)
 
     async def _reassign(self, broker: int) -> str:
-        """Move one partition off the broker, and one onto it, so that it keeps its share of the replicas."""
         partitions = self._cluster.metadata().partitions
         replicas = {one: partitions[f"{TOPIC}:{one}"][-1].replicas[:3] for one in PARTITIONS}
-        with_it = [one for one in PARTITIONS if broker in replicas[one]]
-        without = [one for one in PARTITIONS if broker not in replicas[one]]
-        moves = {one: [other for other in BROKERS if other != broker] for one in with_it[:1]}
-        moves |= {one: [broker, *replicas[one][:2]] for one in without[-1:]}
+        moves = placement.moves(broker, replicas, self._cluster.options.has_sites)
         return "".join([await self._clients.reassign(*move) for move in moves.items()])
 
     async def _roll(self, server: int, seconds: float) -> str:

@@ -1,11 +1,26 @@
 """The verdict and the figures of a history, as text. Pure."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
+from enum import StrEnum
 
 from tests.faults import availability, safety
+from tests.faults.avoidable import avoidable_seconds
 from tests.faults.history import ACKS_1, LIBRDKAFKA, TOPIC, Event, History
-from tests.faults.schedule import BROKERS, GROUPS, OPERATIONS
+from tests.faults.schedule import BROKERS, GROUPS, OPERATIONS, SITE_FAULTS, site_of
+
+
+class Verdict(StrEnum):
+    PASSED = "PASSED"
+    BROKER_BUG = "BROKER BUG"
+    """Transactions were harmed, but all of that provably comes from KAFKA-20734."""
+    FAILED = "FAILED"
+
+
+def verdict(history: History) -> Verdict:
+    if violations(history):
+        return Verdict.FAILED
+    return Verdict.BROKER_BUG if safety.harm_of_skipped_markers(history) else Verdict.PASSED
 
 
 def violations(history: History) -> list[str]:
@@ -17,6 +32,8 @@ def name_of(server: int) -> str:
 
 
 def describe_peers(event: Event) -> str:
+    if event.kind in SITE_FAULTS:
+        return site_of(event.server)
     groups = (name for name, members in GROUPS.items() if set(members) - {event.server} == set(event.peers))
     return next(groups, ", ".join(map(str, event.peers)))
 
@@ -26,7 +43,6 @@ def describe_event(event: Event) -> str:
 
 
 def format_report(title: str, history: History) -> str:
-    found = violations(history)
     answers = history.answers
     metadata = history.metadata
     operations = [one for one in history.events if one.kind in OPERATIONS]
@@ -38,31 +54,21 @@ def format_report(title: str, history: History) -> str:
         "failovers": sum(at > history.start for at, _ in metadata.leaders),
         "automatic demotions": len(metadata.demotions),
         "healthy brokers fenced while two controllers had faults": availability.fencings_without_quorum(history),
+        "healthy brokers demoted while two controllers had faults": availability.demotions_without_quorum(history),
         "records with acks=all": f"{len(answers.writes) - with_acks_1:,}",
         "doubled by librdkafka": len(safety.doubled(history, LIBRDKAFKA)),
         "lost with acks=1": f"{lost} of {with_acks_1:,}",
         "transactions": _tally(answers.transactions.values()),
-        "transaction markers that brokers left out (KAFKA-20734)": history.skipped_markers,
+        "transaction markers that brokers left out (KAFKA-20734)": len(history.skips),
         "metadata changes": len(answers.changes),
         "seconds without writes, summed over the partitions": f"{availability.seconds_without_writes(history):,.0f}",
+        "avoidable seconds among those": f"{avoidable_seconds(history):,.0f}",
+        "the run took": ", ".join(f"{seconds:.0f} s for {stage}" for stage, seconds in history.durations.items()),
     }
-    lines = [f"{'FAILED' if found else 'PASSED'}: {title}"]
-    lines += [f"  violation: {one}" for one in found]
+    lines = [f"{verdict(history)}: {title}"]
+    lines += [f"  violation: {one}" for one in violations(history)]
+    lines += [f"  caused by a skipped marker (KAFKA-20734): {one}" for one in safety.harm_of_skipped_markers(history)]
     lines += [f"  {name}: {value}" for name, value in figures.items()]
-    return "\n".join(lines)
-
-
-def format_comparison(pairs: Mapping[str, tuple[History, History]]) -> str:
-    """A table of runs on YAKt and on Kafka's controllers, by the name of their schedule."""
-    rows = {
-        name: [*map(availability.seconds_without_writes, pair), *(len(safety.lost(one, ACKS_1)) for one in pair)]
-        for name, pair in pairs.items()
-    }
-    rows["sum"] = list(map(sum, zip(*rows.values(), strict=True)))
-    lines = ["| | seconds without writes: YAKt | Kafka | ratio | lost with `acks=1`: YAKt | Kafka |", "|---" * 6 + "|"]
-    for name, (ours, theirs, our_loss, their_loss) in rows.items():
-        ratio = f"{ours / theirs:.2f}" if theirs else ""
-        lines.append(f"| {name} | {ours:,.0f} | {theirs:,.0f} | {ratio} | {our_loss:,} | {their_loss:,} |")
     return "\n".join(lines)
 
 

@@ -5,7 +5,7 @@ import itertools
 import math
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -17,42 +17,57 @@ from tests.bench.crashes.cluster import say
 from tests.faults.availability import SESSION_S, unhealed
 from tests.faults.clients import Clients
 from tests.faults.cluster import Cluster
-from tests.faults.history import LEDGER, PARTITIONS, TOPIC, History, Options
+from tests.faults.history import LEDGER, LEDGER_PARTITIONS, PARTITIONS, TOPIC, History
 from tests.faults.injection import Injector
+from tests.faults.markers import parse_ledger, parse_skips
 from tests.faults.operations import Operator
 from tests.faults.report import describe_event
-from tests.faults.schedule import BROKERS, CONTROLLERS, GROUPS, OPERATIONS, ROLES, Step, latest_end
+from tests.faults.schedule import BROKERS, CONTROLLERS, GROUPS, OPERATIONS, ROLES, Step, latest_end, victims
 from tests.kafka.lab import checks
 from tests.kafka.lab.load import read_all
 from yakt.errors import YaktError
 from yakt.lab.dev import processes
 
 HEALING_S = 150
-_SKIPPED_MARKER = "these partitions are likely deleted already and hence can be skipped"
+_POLL_S = 0.5
 HISTORY_FILE = "history.json"
 
 
-async def run(directory: Path, options: Options, steps: Sequence[Step]) -> None:
-    """This works only within `run_isolated`."""
-    history = History(options)
+async def run(directory: Path, history: History) -> None:
+    """Fill in a history that has only its options and steps. This works only within `run_isolated`."""
     with ExitStack() as closing:
         async with trio.open_nursery() as nursery:
-            cluster = Cluster(directory, history, nursery, closing)
-            clients = Clients(cluster)
+            with _timed("the setup", history):
+                cluster = Cluster(directory, history, nursery, closing)
+                clients = Clients(cluster)
             try:
-                await cluster.start()
-                await clients.start()
-                await _play(steps, cluster, clients, history)
+                with _timed("the servers' start", history):
+                    async with trio.open_nursery() as meanwhile:
+                        meanwhile.start_soon(clients.compile)
+                        await cluster.start()
+                with _timed("the clients' start", history):
+                    await clients.start()
+                with _timed("the faults", history):
+                    await _play(history.steps, cluster, clients, history)
                 say("The faults are over. Waiting for the cluster to heal.")
-                await _heal(cluster, clients, history)
+                with _timed("healing", history):
+                    await _heal(cluster, clients, history)
                 processes.kill_all(clients.processes)
-                await _read_back(cluster, clients, history)
+                with _timed("reading back", history):
+                    await _read_back(cluster, clients, history)
             finally:
                 processes.kill_all([*clients.processes, *cluster.servers.values()])
     history.problems += _errors_in_logs(directory)
-    history.skipped_markers = _count_skipped_markers(directory)
     history.problems += _diverged_logs(cluster, history)
+    _read_markers(cluster, history)
     (directory / HISTORY_FILE).write_bytes(msgspec.json.encode(history))
+
+
+@contextmanager
+def _timed(stage: str, history: History) -> Iterator[None]:
+    started = time.monotonic()
+    yield
+    history.durations[stage] = time.monotonic() - started
 
 
 async def _play(steps: Sequence[Step], cluster: Cluster, clients: Clients, history: History) -> None:
@@ -69,7 +84,8 @@ async def _play(steps: Sequence[Step], cluster: Cluster, clients: Clients, histo
                 if step.kind in OPERATIONS:
                     nursery.start_soon(operator.operate, step.kind, server, step.seconds)
                 elif peers or not step.peer:
-                    nursery.start_soon(injector.inject, step.kind, server, step.seconds, peers)
+                    for victim, lost_peers in victims(step.kind, server, peers).items():
+                        nursery.start_soon(injector.inject, step.kind, victim, step.seconds, lost_peers)
     if limit.cancelled_caught:
         deadline = history.start + limit.deadline - started
         stuck = [describe_event(event) for event in history.events if event.end > deadline - 1]
@@ -89,9 +105,13 @@ async def _heal(cluster: Cluster, clients: Clients, history: History) -> None:
     clients.restart_librdkafka()
 
     async def left_to_heal() -> list[str]:
-        return [*unhealed(cluster.metadata()), *clients.stuck_since(faults_ended)] or await _health_reasons(
-            cluster, history
-        )
+        metadata = cluster.metadata()
+        stuck = clients.stuck_since(faults_ended)
+        left = [*unhealed(metadata), *stuck]
+        only_leaders_are_left = left and not stuck and not any(unhealed(metadata, any_leader=True))
+        if cluster.options.elect and only_leaders_are_left:
+            await trio.to_thread.run_sync(clients.elect_preferred_leaders)
+        return left or await _health_reasons(cluster, history)
 
     async def left_to_finish() -> list[str]:
         return clients.stuck_since(history.end)
@@ -108,7 +128,7 @@ async def _heal(cluster: Cluster, clients: Clients, history: History) -> None:
 async def _wait_until_empty(look: Callable[[], Awaitable[list[str]]]) -> list[str]:
     deadline = trio.current_time() + HEALING_S
     while (left := await look()) and trio.current_time() < deadline:  # noqa: ASYNC110 (files announce no change)
-        await trio.sleep(1)
+        await trio.sleep(_POLL_S)
     return left
 
 
@@ -137,15 +157,25 @@ async def _health_reasons(cluster: Cluster, history: History) -> list[str]:
 
 async def _read_back(cluster: Cluster, clients: Clients, history: History) -> None:
     read = partial(read_all, cluster.bootstrap, **clients.librdkafka_settings)
-    for topic in (TOPIC, LEDGER):
+
+    async def read_topic(topic: str) -> None:
         try:
             history.records[topic] = [(one, value) for one, _, value in await trio.to_thread.run_sync(read, topic)]
         except (KafkaException, TimeoutError) as error:
             say(f"reading {topic} failed: {error}")
 
+    async with trio.open_nursery() as nursery:
+        for topic in (TOPIC, LEDGER):
+            nursery.start_soon(read_topic, topic)
 
-def _count_skipped_markers(directory: Path) -> int:
-    return sum(path.read_text(errors="replace").count(_SKIPPED_MARKER) for path in directory.glob("broker*.log"))
+
+def _read_markers(cluster: Cluster, history: History) -> None:
+    for broker in BROKERS:
+        history.skips += parse_skips(cluster.servers[broker].log_path.read_text(errors="replace"))
+    for partition in LEDGER_PARTITIONS:
+        leader = history.metadata.partitions[f"{LEDGER}:{partition}"][-1].leader
+        if leader in BROKERS:
+            history.ledger_logs[partition] = list(parse_ledger(cluster.segments(leader, LEDGER, partition)))
 
 
 def _errors_in_logs(directory: Path) -> Iterator[str]:
@@ -161,8 +191,7 @@ def _diverged_logs(cluster: Cluster, history: History) -> Iterator[str]:
     copies = {"the metadata log": logs}
     for partition in PARTITIONS:
         copies[f"{TOPIC}:{partition}"] = {
-            one: b"".join(map(Path.read_bytes, sorted(cluster.servers[one].data[1].glob(f"{TOPIC}-{partition}/*.log"))))
-            for one in history.metadata.state_at(partition, math.inf).isr
+            one: cluster.segments(one, TOPIC, partition) for one in history.metadata.state_at(partition, math.inf).isr
         }
     for name, logs in copies.items():
         for shorter, longer in itertools.pairwise(sorted(logs, key=lambda one: len(logs[one]))):

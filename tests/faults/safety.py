@@ -16,6 +16,7 @@ from tests.faults.history import (
     Metadata,
     Write,
 )
+from tests.faults.markers import unmarked_records
 from tests.faults.schedule import OPERATIONS, Kind
 
 SHOWN = 3
@@ -30,6 +31,15 @@ def violations(history: History) -> Iterator[str]:
     acknowledged = history.answers.changes
     yield from _found("acknowledged metadata changes are lost", set(acknowledged) - set(history.metadata.changes))
     yield from _found("metadata changes are out of order", _reordered(acknowledged, history.metadata.changes))
+
+
+def harm_of_skipped_markers(history: History) -> list[str]:
+    """The wrong outcomes of transactions that are no violations only because they provably come from KAFKA-20734."""
+    if LEDGER not in history.records:
+        return []
+    unexplained = _wrong_outcomes(history, unmarked_records(history))
+    wrong = _wrong_outcomes(history, set())
+    return [line for what, items in wrong.items() for line in _found(what, items - unexplained[what])]
 
 
 def lost(history: History, producer: str) -> list[Write]:
@@ -69,20 +79,30 @@ def _of_records(history: History) -> Iterator[str]:
 
 
 def _of_transactions(history: History) -> Iterator[str]:
+    for what, items in _wrong_outcomes(history, unmarked_records(history)).items():
+        yield from _found(what, items)
+
     outcomes = history.answers.transactions
     # The producer went on after the answers were collected, so later transactions cannot be judged.
     stored = [record for record in history.records[LEDGER] if record[1] in outcomes]
-    consumed = {record for record in history.consumed if record[1] in outcomes}
-    visible = {number for _, number in (*stored, *consumed)}
-    aborted = {number for number in visible if outcomes[number] == "aborted"}
-    committed = [one for one in outcomes if outcomes[one] == "committed" or (one in visible and one not in aborted)]
-    expected = set(itertools.product(LEDGER_PARTITIONS, committed))
-    yield from _found("aborted transactions were read", aborted)
-    yield from _found("records of committed transactions are lost", expected - set(stored))
     yield from _found("records of transactions are doubled", _repeated(stored))
-    yield from _found("committed records never reached the group", set(stored) - consumed)
+    yield from _found("committed records never reached the group", set(stored) - history.consumed)
     for partition in LEDGER_PARTITIONS:
-        yield from _found("transactions are out of order", _reordered([(partition, one) for one in committed], stored))
+        sent = [(partition, number) for number, outcome in outcomes.items() if outcome != "aborted"]
+        yield from _found("transactions are out of order", _reordered(sent, stored))
+
+
+def _wrong_outcomes(history: History, ignored: set[tuple[int, str]]) -> dict[str, set]:
+    """The ignored records are not judged, and do not tell how their transaction has ended."""
+    outcomes = history.answers.transactions
+    stored = set(history.records[LEDGER])
+    visible = {number for _, number in (stored | history.consumed) - ignored if number in outcomes}
+    aborted = {number for number in visible if outcomes[number] == "aborted"}
+
+    # A transaction with an unknown outcome must be complete if any of its records was read.
+    committed = {number for number in outcomes if outcomes[number] == "committed"} | (visible - aborted)
+    expected = set(itertools.product(LEDGER_PARTITIONS, committed)) - ignored
+    return {"aborted transactions were read": aborted, "records of committed transactions are lost": expected - stored}
 
 
 def _reordered(sent: Sequence, stored: Sequence) -> list:

@@ -7,7 +7,7 @@ random times would rarely meet at one server, and would hardly ever leave the cl
 import itertools
 import math
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -23,6 +23,8 @@ GROUPS = {
     "clients": (CLIENTS,),
     "all": (CLIENTS, *CONTROLLERS, *BROKERS),
 }
+SITES = {"east": (1, 11, 14), "north": (2, 12), "west": (3, 13)}
+"""The servers of each site, in a run with long links."""
 CALM_S = 55
 """A lasting fault goes on for this long after the last other step of its episode. That outlasts a demotion."""
 
@@ -42,6 +44,8 @@ class Kind(StrEnum):
     CUT_INCOMING = "cut-incoming"
     BLOCK_PORT = "block-port"
     DELAY = "delay"
+    CUT_SITE = "cut-site"
+    POWER_OFF_SITE = "power-off-site"
     REASSIGN = "reassign"
     HAND_OVER = "hand-over"
     REMOVE_VOTER = "remove-voter"
@@ -51,6 +55,8 @@ class Kind(StrEnum):
 
 
 LINK_FAULTS = (Kind.CUT, Kind.CUT_INCOMING, Kind.BLOCK_PORT, Kind.DELAY)
+SITE_FAULTS = (Kind.CUT_SITE, Kind.POWER_OFF_SITE)
+ENDS_PROCESS = (Kind.KILL, Kind.RESTART, Kind.LOSE_TAIL, Kind.LOSE_DISK, Kind.POWER_OFF_SITE)
 ONLY_YAKT = (Kind.HAND_OVER, Kind.REMOVE_VOTER, Kind.SNAPSHOT, Kind.DEMOTE, Kind.ROLL)
 OPERATIONS = (Kind.REASSIGN, *ONLY_YAKT)
 _FOR_BROKERS = (Kind.LOSE_TAIL, Kind.LOSE_DISK, Kind.HANG_DATA_DISK, Kind.REASSIGN, Kind.DEMOTE)
@@ -76,11 +82,26 @@ class Step(NamedTuple):
         return f"{self.start:g} {self.seconds:g} {self.kind} {self.target} {self.peer}".rstrip()
 
 
+def site_of(server: int) -> str:
+    return next(site for site, servers in SITES.items() if server in servers)
+
+
+def victims(kind: Kind, target: int, peers: tuple[int, ...]) -> dict[int, tuple[int, ...]]:
+    """The servers that a fault hits, each with the peers that it loses."""
+    if kind not in SITE_FAULTS:
+        return {target: peers}
+
+    site = SITES[site_of(target)]
+    if kind is Kind.CUT_SITE:
+        return dict.fromkeys(site, tuple(peer for peer in GROUPS["all"] if peer not in site))
+    return {server: tuple(peer for peer in GROUPS["all"] if peer != server) for server in site}
+
+
 def latest_end(steps: Sequence[Step]) -> float:
     """When the steps are over, even if all those that stop a process have to take turns."""
     queue_end = 0.0
     for step in steps:
-        if step.kind in (*_STOPS, Kind.LOSE_TAIL, Kind.LOSE_DISK, Kind.ROLL):
+        if step.kind in (*ENDS_PROCESS, Kind.PAUSE, Kind.ROLL):
             queue_end = max(queue_end, step.start) + step.seconds
     return max(queue_end, *(step.end for step in steps))
 
@@ -119,19 +140,21 @@ def _require(what: str, word: str, choices: Sequence[str]) -> None:
         raise ValueError(f"{what} must be one of {', '.join(choices)}")
 
 
-def random_steps(seed: int, seconds: float) -> list[Step]:
+def random_steps(seed: int, seconds: float, has_sites: bool = False) -> list[Step]:
     """The steps of a seed. A longer run begins with the steps of a shorter one."""
     episodes = _Episodes(random.Random(seed))
+    kinds = episodes.kinds_with_sites() if has_sites else episodes.kinds
     steps: list[Step] = []
     start = 5.0
     while start < seconds:
-        faults = next(episodes.kinds)()
+        faults = next(kinds)()
         steps += [step._replace(start=start + step.start) for step in (*faults, episodes.operation())]
         start += max(step.end for step in faults) + episodes.between(10, 20)
     begun = [step for step in steps if step.start < seconds]
     return sorted(step._replace(seconds=min(step.seconds, seconds - step.start)) for step in begun)
 
 
+_OPERATION_START_MAX_S = 25
 _STOPS = ("kill", "pause", "restart")
 _DEGRADATIONS = ("block-port all", "block-port all", "hang-disk", "hang-disk", "hang-data-disk", "cut brokers")
 _BROKER_FAULTS = (
@@ -157,7 +180,19 @@ class _Episodes:
         self._of_brokers = self._deck(_BROKER_FAULTS)
         self._of_controllers = self._deck(_CONTROLLER_FAULTS)
         self._losses = self._deck(["lose-tail", "lose-disk"])
+        self._of_sites = self._deck(SITE_FAULTS)
+        self._lost_sites = self._deck(["active", "active", "standby"])
         self._operations = self._deck([Kind.REASSIGN, *OPERATIONS])
+
+    def kinds_with_sites(self) -> Iterator[Callable[[], list[Step]]]:
+        """The first episode and every third one after it lose a site."""
+        while True:
+            yield self.site
+            yield from itertools.islice(self.kinds, 2)
+
+    def site(self) -> list[Step]:
+        """A whole site is lost. No other fault overlaps, so nothing excuses an outage or a fencing in the others."""
+        return [self._step(0, _OPERATION_START_MAX_S + CALM_S, next(self._of_sites), next(self._lost_sites))]
 
     def lasting(self) -> list[Step]:
         """A broker has a long fault. A controller fails too, and a second event hits that broker or the others."""
@@ -200,7 +235,8 @@ class _Episodes:
         kind = next(self._operations)
         target = self._rng.choice(ROLES if kind in _FOR_CONTROLLERS else _BROKER_NAMES)
         seconds = {Kind.ROLL: 120, Kind.DEMOTE: 40, Kind.REMOVE_VOTER: 10}.get(kind, 0)
-        return Step(self.between(0, 25), seconds, kind, "standby" if kind is Kind.HAND_OVER else target)
+        start = self.between(0, _OPERATION_START_MAX_S)
+        return Step(start, seconds, kind, "standby" if kind is Kind.HAND_OVER else target)
 
     def _at_a_controller(self, earliest: int) -> Step:
         role = self._rng.choice(["active", "active", "standby"])

@@ -3,7 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from tests.faults.availability import fencings_without_quorum, seconds_without_writes, unhealed, violations
+from tests.faults.availability import (
+    demotions_without_quorum,
+    fencings_without_quorum,
+    seconds_without_writes,
+    unhealed,
+    violations,
+)
 from tests.faults.example import IN_SYNC, example
 from tests.faults.history import Metadata
 
@@ -20,6 +26,8 @@ from tests.faults.history import Metadata
         "20 60 pause 11",
         "80 60 cut 11 clients",
         "101 9 pause 11",
+        "80 60 cut-site 2",
+        "80 60 power-off-site 13",
     ],
 )
 def test_a_healthy_broker_must_not_be_fenced_or_demoted_while_the_quorum_works(steps):
@@ -36,13 +44,33 @@ def test_a_healthy_broker_must_not_be_fenced_or_demoted_while_the_quorum_works(s
         ("80 19 kill 1; 85 30 pause 2", 1),
         ("80 19 kill 1; 75 30 remove-voter 2", 1),
         ("80 60 cut 1 11", 0),
+        ("92 60 cut-site 1", 0),
+        ("99 9 kill 11", 0),
+        ("90 20 cut 1 brokers; 99 9 pause 11", 0),
     ],
 )
 def test_a_broker_may_be_fenced_if_its_heartbeats_cannot_arrive(steps, counted):
     history = example(steps)
-    history.metadata.fencings = [(100, 11)]
+    history.metadata.fencings = history.metadata.demotions = [(100, 11)]
     assert not list(violations(history))
-    assert fencings_without_quorum(history) == counted
+    assert fencings_without_quorum(history) == demotions_without_quorum(history) == counted
+
+
+@pytest.mark.parametrize("steps", ["97 20 pause 11", "97 20 cut-site 1", "97 2 kill 1; 97 9 kill 2"])
+def test_a_running_broker_keeps_its_session_when_a_fault_begins(steps):
+    history = example(steps)
+    history.metadata.fencings = [(100, 11)]
+    assert list(violations(history)) == ["the running broker 11 was fenced at 100 s, before its session ended"]
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_violation"),
+    [("20 80 cut-site 1", True), ("20 80 power-off-site 1", True), ("20 80 cut-site 1; 20 80 kill 12", False)],
+)
+def test_writes_must_go_on_without_one_site_even_if_it_has_two_brokers(steps, is_violation):
+    history = example(steps, outage=(20, 100))
+    history.options = replace(history.options, round_trip_ms=80)
+    assert bool(list(violations(history))) is is_violation
 
 
 @pytest.mark.parametrize(

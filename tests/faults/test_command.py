@@ -1,5 +1,6 @@
 """`python -m tests.faults`, with real brokers."""
 
+import itertools
 import os
 import signal
 import subprocess
@@ -10,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.bench.degraded.network import missing_requirement
-from tests.faults.__main__ import main
+from tests.faults.__main__ import main, read_history
+from tests.faults.history import COMMIT, LEDGER
 from tests.support.polling import HANGS_S, eventually
 from tests.support.releases import SOURCES
 
@@ -44,6 +46,12 @@ def test_a_cluster_survives_an_unreachable_broker_while_its_active_controller_ca
     assert "1 block-port, 1 hang-syncs, 1 pause" in text
     assert sorted(path.name for path in data.glob("*/*")) == ["history.json", "picture.svg", "schedule.txt"]
 
+    # The evidence for skipped markers is read from the brokers' files, and must agree with what consumers read.
+    history = read_history(next(data.iterdir()))
+    entries = itertools.pairwise(history.ledger_logs[0])
+    committed = [entry.value for entry, following in entries if following.value == COMMIT and not entry.is_marker]
+    assert committed[0] == next(value for partition, value in history.records[LEDGER] if partition == 0)
+
 
 @pytest.mark.before_release
 def test_the_same_seed_finds_that_an_earlier_release_overlooks_an_unreachable_broker(report):
@@ -68,6 +76,16 @@ def test_restarted_brokers_double_the_retries_of_java_on_kafkas_controllers_too(
     """The hanging follower keeps several batches unanswered, and the cuts hold their retries back."""
     restarts = (f"13 15 cut {one} clients; 14 1 restart {one}" for one in (12, 13, 14))
     assert "java are doubled" in report("--kafka", f"5 30 hang-data-disk 11; 14 25 kill 11; {';'.join(restarts)}")
+
+
+@pytest.mark.before_release
+def test_a_cluster_on_long_links_survives_the_loss_of_a_site_with_all_its_transactions(report):
+    """Brokers of 4.1.1 skip no markers, so no wrong transaction can get another verdict."""
+    steps = "2 50 power-off-site 11; 90 50 cut-site active"
+    text = report("--round-trip-ms 80 --jitter-ms 10 --brokers 4.1.1 --elect", steps)
+    assert text.startswith("PASSED"), text
+    assert "cut-site, 3 power-off-site" in text
+    assert "failovers: 0" not in text
 
 
 def processes_in(directory):

@@ -1,20 +1,7 @@
 from xml.etree import ElementTree
 
 from tests.faults.example import example
-from tests.faults.history import TOPIC
 from tests.faults.picture import COLORS, draw
-from tests.faults.report import format_comparison
-
-
-def test_the_comparison_has_each_seed_and_the_sum():
-    ours = example(outage=(10, 20))
-    ours.records[TOPIC].remove((0, "acks1-0"))
-    table = format_comparison({"seed 1": (ours, example(outage=(10, 50))), "seed 2": (ours, example())})
-    assert table.splitlines()[2:] == [
-        "| seed 1 | 10 | 40 | 0.25 | 1 | 0 |",
-        "| seed 2 | 10 | 0 |  | 1 | 0 |",
-        "| sum | 20 | 40 | 0.50 | 2 | 0 |",
-    ]
 
 
 def test_the_picture_has_an_outage_below_its_fault_and_hides_no_fault_behind_another():
