@@ -85,7 +85,7 @@ class Clients:
         """Blocks. The caller sees in the metadata log whether the elections took place."""
         admin = self._admin()
         with suppress(KafkaException):
-            admin.elect_leaders(ElectionType.PREFERRED, request_timeout=10, operation_timeout=5).result()
+            admin.elect_leaders(ElectionType.PREFERRED).result()
 
     def _admin(self) -> AdminClient:
         return AdminClient({"bootstrap.servers": self._cluster.bootstrap, "log_level": 0, **self.librdkafka_settings})

@@ -1,4 +1,4 @@
-"""The history of 200 s in a healthy cluster, which the tests of the checks then spoil."""
+"""The history of a healthy cluster, which the tests of the checks then spoil."""
 
 from tests.faults.history import (
     ACKS_1,
@@ -21,11 +21,11 @@ from tests.faults.schedule import GROUPS, parse_steps, victims
 IN_SYNC = PartitionState(0, 11, (11, 12, 13), (11, 12, 13))
 
 
-def example(steps="", *, outage=(0, 0), dropped=False):
+def example(steps="", *, outage=(0, 0), dropped=False, seconds=200):
     """`steps` are separated by semicolons. Controller 1 is active, and the outage is that of partition 0."""
     writes = [
         Write(partition, f"{producer}-{second * 1000}", second)
-        for second in range(200)
+        for second in range(seconds)
         for producer in (JAVA, LIBRDKAFKA, ACKS_1)
         for partition in PARTITIONS
         if partition or producer == ACKS_1 or not outage[0] < second < outage[1]
@@ -35,7 +35,7 @@ def example(steps="", *, outage=(0, 0), dropped=False):
     changes = ["create a", "retention 1", "delete a"]
     return History(
         Options("4.4.0", dropped=dropped),
-        end=200,
+        end=seconds,
         events=events(steps),
         answers=Answers(writes, transactions, changes),
         consumed=set(ledger),

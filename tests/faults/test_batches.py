@@ -17,7 +17,7 @@ def main(monkeypatch, tmp_path, capsys):
     """Each run has the next of the given histories, or breaks off at None. Returns the status and the lines."""
     monkeypatch.setattr(command, "prepare_machine", lambda _options: None)
     monkeypatch.setattr(command, "say", print)
-    starts = itertools.count(step=0.001)
+    starts = itertools.count(step=1e-6)
 
     def call(words, *histories):
         results = iter(histories)
@@ -36,7 +36,9 @@ def main(monkeypatch, tmp_path, capsys):
 
 
 def test_a_broken_start_is_reported_and_the_other_seeds_still_run(main, tmp_path):
-    status, lines = main("--seed 1 2 3 --compare", None, example(), None, example(), example())
+    status, lines = main(
+        "--seed 1 2 3 --compare", None, example(seconds=2), None, example(seconds=2), example(seconds=2)
+    )
     assert status == 2
     endings = ["| seed 3 |", "| sum |", "NO VERDICT: seed 1,", "NO VERDICT: seed 2,", "NOT COMPARED: seed 2:"]
     assert all(map(str.startswith, lines[-5:], endings)), lines
@@ -46,19 +48,19 @@ def test_a_broken_start_is_reported_and_the_other_seeds_still_run(main, tmp_path
 
 
 def test_only_a_violation_of_the_tested_controllers_gives_status_1(main):
-    failed = replace(example(), problems=["a traceback"])
+    failed = replace(example(seconds=2), problems=["a traceback"])
     assert main("--seed 1 2", None, failed)[0] == 1
     assert main("--seed 1 --kafka", failed)[0] == 1
-    assert main("--seed 1 --compare", example(), failed)[0] == 0
+    assert main("--seed 1 --compare", example(seconds=2), failed)[0] == 0
     assert main("--seed 1", with_skipped_marker("3", COMMIT))[0] == 0
     assert main("--seed 1 --brokers 4.1.1", with_skipped_marker("3", COMMIT))[0] == 1
 
 
 def test_the_comparison_of_several_batches_has_each_pair_the_sums_and_the_ranges(main, tmp_path):
-    ours = example("10 5 kill 11; 10 5 kill 12", outage=(10, 20))
+    ours = example("10 5 kill 11; 10 5 kill 12", outage=(10, 20), seconds=21)
     ours.records[TOPIC].remove((0, "acks1-0"))
-    main("--seed 1 2 --compare", ours, example(outage=(10, 50)), ours, example(outage=(10, 15)))
-    main("--seed 1 --compare", example(), example())
+    main("--seed 1 2 --compare", ours, example(outage=(1, 41), seconds=42), ours, example(outage=(1, 6), seconds=7))
+    main("--seed 1 --compare", example(seconds=2), example(seconds=2))
     status, lines = main(f"--report {tmp_path} {next(tmp_path.iterdir())}")
     assert status == 0
     assert lines[-4:] == [
@@ -70,10 +72,18 @@ def test_the_comparison_of_several_batches_has_each_pair_the_sums_and_the_ranges
 
 
 def test_unequal_runs_are_not_summed(main, tmp_path):
-    newer = example()
+    newer = example(seconds=2)
     newer.metadata.features["group.version"] = 1
-    main("--seed 1 2 3 --compare", example(), newer, example(), replace(example(), records={}), example(), example())
-    main("--seed 4 --compare --round-trip-ms 80", example(), example())
+    main(
+        "--seed 1 2 3 --compare",
+        example(seconds=2),
+        newer,
+        example(seconds=2),
+        replace(example(seconds=2), records={}),
+        example(seconds=2),
+        example(seconds=2),
+    )
+    main("--seed 4 --compare --round-trip-ms 80", example(seconds=2), example(seconds=2))
     status, lines = main(f"--report {tmp_path}")
     assert status == 2
     reasons = ["seed 1: the features differ", "seed 2: orders could not be read", "seed 4: its flags differ"]
