@@ -20,7 +20,7 @@ def show(history, *records):
 
 
 SPOILED = [
-    ("1 records of java with acks=all are lost", lambda it: it.records[TOPIC].remove((7, "java-199000"))),
+    ("1 records of java with acks=all are lost", lambda it: it.records[TOPIC].remove((7, "java-9000"))),
     ("1 records of librdkafka with acks=all are lost", lambda it: it.records[TOPIC].remove((0, "librdkafka-0"))),
     ("1 records of java are doubled", lambda it: it.records[TOPIC].append((3, "java-5000"))),
     ("1 records of java are out of order", lambda it: move_to_end(it.records[TOPIC], (3, "java-5000"))),
@@ -44,7 +44,7 @@ SPOILED = [
 
 @pytest.mark.parametrize(("words", "spoil"), SPOILED)
 def test_a_spoiled_history_fails_for_that_reason_alone(words, spoil):
-    history = example()
+    history = example(seconds=10)
     spoil(history)
     [violation] = violations(history)
     assert violation.startswith(words)
