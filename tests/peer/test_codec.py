@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import attrs
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -509,3 +510,11 @@ def test_a_prepared_codec_compiles_nothing_when_it_is_used(monkeypatch: pytest.M
         epoch=Epoch(3), candidate=key(2), last_epoch=Epoch(2), log_end_offset=Offset(9), pre_vote=True
     )
     assert prepared.decode(prepared.encode(request)) == request
+
+
+def test_a_vote_request_carries_the_candidates_round_trip_only_if_it_has_one():
+    api, plain = next(example for example in SAMPLES.values() if isinstance(example[1], VoteRequest))
+    distant = msgspec.structs.replace(plain, majority_round_trip_ms=80)
+    sent = b"".join(codec.encode(api, distant, 7, 1))
+    assert codec.decode(sent[4:], 1).message == distant
+    assert sent[4:] == b"".join(codec.encode(api, plain, 7, 1))[4:-1] + bytes([1, 0, 4, 0, 0, 0, 80])

@@ -18,7 +18,7 @@ Time and messages. They stay on the link until they are delivered, except during
     copy 1 -> 2 as NAME            remember the first message on that link; `replay NAME` delivers it (again)
     cut 1 -> 2 / cut 1 - 2         lose all further messages there (both ways); `heal` ends this for all links
     distance 1 - 2 80ms            the round trip of that link during `run`, which both nodes measure three times
-    distance all 80ms              the same for all links
+    distance all 80ms              the same for all links; a message in flight starts its way anew with each `run`
     ping 1 -> 2 900ms              node 1 measures this round trip once; the link stays as it is
     unmeasuring 1                  node 1 measures nothing, and so follows the rules of release 0.7.0
     flush 1                        all that node 1 has written becomes durable

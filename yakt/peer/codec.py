@@ -215,6 +215,7 @@ VOTE_REQUEST = struct_of(
     log_end_offset=INT64,
     pre_vote=BOOL,
     cluster_id=NULLABLE_STRING,
+    majority_round_trip_ms=field(INT32, tag=0),
 )
 VOTE_RESPONSE = struct_of(VoteResponse, error=_ERROR, leader_id=_NODE_ID, epoch=INT32, granted=BOOL)
 BEGIN_QUORUM_EPOCH_REQUEST = struct_of(

@@ -20,8 +20,6 @@ STALE_S = 15.0
 """A node that has answered no ping for this long has no current round trip."""
 LONG_LINK_S = 0.025
 """Round trips up to this one change no timeout."""
-NOTICEABLE_S = 0.01
-"""Smaller differences between round trips do not make one voter nearer than another."""
 
 KAFKA_FETCH_TIMEOUT_S = 2.0
 KAFKA_ELECTION_TIMEOUT_S = 1.0
@@ -29,6 +27,11 @@ TRIPS_IN_FETCH_TIMEOUT = 10
 """Enough for TCP to send a lost packet again twice."""
 TRIPS_IN_ELECTION_TIMEOUT = 2
 TRIPS_IN_REQUEST_TIMEOUT = 2
+
+
+def is_noticeably_longer(round_trip: float, other: float) -> bool:
+    """Whether the difference is more than jitter or a busy machine would cause: a quarter, and 10 ms."""
+    return round_trip > 1.25 * other + 0.01
 
 
 def stretch_fetch_timeout(configured: float, round_trip: float) -> float:
@@ -108,20 +111,19 @@ class Distances:
         """The longest current round trip to any node, even an observer."""
         return max(self.current(now).values(), default=0.0)
 
-    def is_nearer_than(self, rival: NodeId) -> bool:
-        """Whether this node would commit noticeably faster as leader than `rival`.
-
-        This node does not know the rival's round trips, but it knows a lower bound. Any majority includes a voter of
-        this node's nearest majority, and the rival cannot be much closer to that voter than it is to this node.
-        """
+    def is_nearer_than(self, rival: NodeId, rivals_round_trip: float) -> bool:
+        """Whether this node would commit noticeably faster than `rival`, which has this round trip to a majority."""
         if any(voter != self._me and voter not in self._samples for voter in self._voters):
             return False
-        rivals_at_least = self.to(rival) - self.to_majority
-        return rivals_at_least > self.to_majority + NOTICEABLE_S
+
+        # An earlier release reports nothing, but there is a lower bound. Any majority includes a voter of this node's
+        # nearest majority, and the rival cannot be much closer to that voter than it is to this node.
+        rivals = rivals_round_trip or self.to(rival) - self.to_majority
+        return is_noticeably_longer(rivals, self.to_majority)
 
     def on_measured(self, now: Instant, node: NodeId, seconds: float) -> None:
         """A ping was answered after this time."""
-        self._samples[node] = [*self._samples.get(node, ()), seconds][-SAMPLES:]
+        self._samples[node] = [*self._samples.get(node, ()), min(seconds, STALE_S)][-SAMPLES:]
         self._measured_at[node] = now
         self._disconnected.discard(node)
 

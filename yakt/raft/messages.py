@@ -72,7 +72,8 @@ class VoteRequest(msgspec.Struct, frozen=True, kw_only=True):
     """Asks for a vote in `epoch`, or, with `pre_vote`, whether the receiver would vote for the candidate (KIP-996).
 
     The candidate's log ends at `log_end_offset` (exclusive), and its last record is of `last_epoch`; both are 0 if it
-    is empty. `voter` is the replica that the candidate means to ask.
+    is empty. `voter` is the replica that the candidate means to ask. `majority_round_trip_ms` is how far the candidate
+    is from its nearest majority (see `yakt.raft.precedence`). It is 0 from releases before 0.8.0.
     """
 
     epoch: Epoch
@@ -82,6 +83,12 @@ class VoteRequest(msgspec.Struct, frozen=True, kw_only=True):
     log_end_offset: Offset
     pre_vote: bool
     cluster_id: str | None = None
+    majority_round_trip_ms: int = 0
+
+    @property
+    def log_end(self) -> OffsetAndEpoch:
+        """The end of the candidate's log."""
+        return OffsetAndEpoch(self.last_epoch, self.log_end_offset)
 
 
 class VoteResponse(msgspec.Struct, frozen=True, kw_only=True):

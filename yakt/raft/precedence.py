@@ -10,13 +10,14 @@ votes for itself. Longer waits would slow down every failover, so the voters agr
   pre-vote, and stands itself. Otherwise every later write would cross the long link.
 - The **successor** that a resigning leader has chosen goes before both rules.
 
-The preferred voter may be unable to win, for example because it can send but not receive. So a voter stands back only
-once in an epoch, and takes only one head start. After that, the election is Raft's again.
+The preferred voter may be unable to win, for example because it can send but not receive. So in each epoch, a voter
+takes only one head start, and stands back only once before it and once after it. Then the election is Raft's again.
 """
 
-from yakt.ids import Instant, NodeId, OffsetAndEpoch
+from yakt.ids import Instant, NodeId
 from yakt.raft import transitions
 from yakt.raft.effects import Effects
+from yakt.raft.messages import VoteRequest
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import Candidate, Follower, LeaderContact, Prospective, Unattached
 
@@ -26,25 +27,28 @@ STORING_VOTE_S = 0.05
 """The time that a rival with a fast disk is given to store its own vote."""
 
 
-def admits_rival(quorum: Quorum, effects: Effects, rival: NodeId, rivals_log: OffsetAndEpoch) -> bool:
+def admits_rival(quorum: Quorum, effects: Effects, request: VoteRequest) -> bool:
     """Return whether to grant a pre-vote that Raft would grant, and move this node's own candidacy accordingly."""
     if not _competes(quorum):
         return True
-    if _takes_head_start(quorum, effects.now, rival, rivals_log):
-        _stand_now(quorum, effects.now)
+    rival = request.candidate.id
+    if _takes_head_start(quorum, effects.now, request):
+        _stand_now(quorum, effects, rival)
         return False
-    _stand_back(quorum, effects, rival, rivals_log)
+
+    if quorum.contest.has_stood and not _goes_first(quorum, request):
+        # The rival withdraws when it gets this node's request, even one of a pre-vote that has ended meanwhile. If
+        # this node stood back too, nobody would stand.
+        _stand_now(quorum, effects, rival)
+    else:
+        _stand_back(quorum, effects)
     return True
 
 
-def on_shorter_rival(quorum: Quorum, now: Instant) -> None:
-    """Stand in place of a rival whose log is too short.
-
-    A distant voter notices the loss of the leader later, so it may have refused this node's last pre-vote. Its request
-    shows that it would grant the next one.
-    """
+def on_shorter_rival(quorum: Quorum, effects: Effects, rival: NodeId) -> None:
+    """Stand in place of a rival whose log is too short."""
     if _competes(quorum):
-        _stand_now(quorum, now)
+        _stand_now(quorum, effects, rival)
 
 
 def _competes(quorum: Quorum) -> bool:
@@ -52,16 +56,23 @@ def _competes(quorum: Quorum) -> bool:
     return could_lead and quorum.distances.to_farthest_voter >= CROSSING_S
 
 
-def _takes_head_start(quorum: Quorum, now: Instant, rival: NodeId, rivals_log: OffsetAndEpoch) -> bool:
+def _takes_head_start(quorum: Quorum, now: Instant, request: VoteRequest) -> bool:
     contest = quorum.contest
-    if rivals_log > quorum.log.end:
+    rival = request.candidate.id
+    if request.log_end > quorum.log.end:
         return False  # The rival would not vote for this node.
-    if rival == contest.successor or not quorum.distances.is_nearer_than(rival) or not _seeks_leader(quorum):
+    if rival == contest.successor or not _seeks_leader(quorum):
+        return False
+    if not quorum.distances.is_nearer_than(rival, request.majority_round_trip_ms / 1000):
         return False
 
     # The rival repeats its request, so the head start is a span of time, and not a single refusal.
     if contest.head_start_until is None:
         contest.head_start_until = Instant(now + _time_for_pre_vote(quorum))
+        # All near voters stand now, so their pre-votes will cross. This one may have used up its withdrawal while the
+        # distant voters still heard the leader, and nobody could win.
+        if contest.not_before(now) == now:
+            contest.stands_back_until = None
     return now < contest.head_start_until
 
 
@@ -78,33 +89,42 @@ def _seeks_leader(quorum: Quorum) -> bool:
             return False
 
 
-def _stand_now(quorum: Quorum, now: Instant) -> None:
-    """End the role's timer, unless this node is standing back for a third one."""
-    role = quorum.role
-    if isinstance(role, Follower | Unattached) and _seeks_leader(quorum):
-        role.deadline = min(role.deadline, quorum.contest.not_before(now))
+def _stand_now(quorum: Quorum, effects: Effects, rival: NodeId) -> None:
+    """Ask the rival for its pre-vote at once, unless this node is standing back for a third one.
+
+    A distant voter notices the loss of the leader later, so it may have refused this node's last request. Its own
+    request shows that it would grant the next one.
+    """
+    match quorum.role:
+        case Prospective(rejected=rejected) if rival in rejected:
+            transitions.end_pre_vote(quorum, effects, retry_at=quorum.contest.not_before(effects.now))
+        case Follower() | Unattached() as role if _seeks_leader(quorum):
+            role.deadline = min(role.deadline, quorum.contest.not_before(effects.now))
+        case _:
+            pass
 
 
-def _stand_back(quorum: Quorum, effects: Effects, rival: NodeId, rivals_log: OffsetAndEpoch) -> None:
+def _stand_back(quorum: Quorum, effects: Effects) -> None:
     contest = quorum.contest
     if contest.stands_back_until is not None or contest.successor == quorum.me.id:
         return
     until = Instant(effects.now + _time_for_pre_vote(quorum))
 
     match quorum.role:
-        case Prospective() if _goes_first(quorum, rival, rivals_log):
+        case Prospective():
             contest.stands_back_until = until
             transitions.end_pre_vote(quorum, effects, retry_at=until)
         case Follower() | Unattached() | Candidate() as role if role.deadline < until:
             contest.stands_back_until = until
             role.deadline = until
         case _:
-            pass  # The rival will withdraw, or this node would not have stood so soon anyway.
+            pass  # This node would not have stood so soon anyway.
 
 
-def _goes_first(quorum: Quorum, rival: NodeId, rivals_log: OffsetAndEpoch) -> bool:
+def _goes_first(quorum: Quorum, request: VoteRequest) -> bool:
     """Whether the rival, whose log is at least as long, continues when the two pre-votes have crossed."""
-    return rival == quorum.contest.successor or rivals_log > quorum.log.end or rival < quorum.me.id
+    rival = request.candidate.id
+    return rival == quorum.contest.successor or request.log_end > quorum.log.end or rival < quorum.me.id
 
 
 def _time_for_pre_vote(quorum: Quorum) -> float:

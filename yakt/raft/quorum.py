@@ -9,7 +9,7 @@ import msgspec
 
 from yakt.batch import ControlRecord, Endpoint, LeaderChange, RecordBatch
 from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey
-from yakt.raft.distances import NOTICEABLE_S, Distances, Timeouts
+from yakt.raft.distances import Distances, Timeouts, is_noticeably_longer
 from yakt.raft.effects import Commit, Effects
 from yakt.raft.log import RaftLog
 from yakt.raft.messages import FetcherState
@@ -145,6 +145,8 @@ class Contest:
     has_leader_resigned: bool = False
     successor: NodeId | None = None
     """The voter that the resigning leader has chosen."""
+    has_stood: bool = False
+    """Whether this node has asked for pre-votes."""
     stands_back_until: Instant | None = None
     """None until this node has stood back."""
     head_start_until: Instant | None = None
@@ -376,11 +378,13 @@ class Quorum:
 
     def rank_successors(self, leader: Leader) -> list[NodeId]:
         """The other voters, best first: those that are able to lead, then the longest log, then the nearest."""
+        nearest = min(map(self.distances.to, leader.followers), default=0.0)
 
-        def rank(voter: NodeId) -> tuple[bool, int, int, NodeId]:
+        def rank(voter: NodeId) -> tuple[bool, int, float, NodeId]:
             progress = leader.followers[voter]
             has_bad_disk = progress.lacks_room or progress.state is FetcherState.DISK_HANGS
-            distance = int(self.distances.to(voter) / NOTICEABLE_S)
+            round_trip = self.distances.to(voter)
+            distance = round_trip if is_noticeably_longer(round_trip, nearest) else nearest
             return has_bad_disk or voter in self.unreachable, -progress.end_offset, distance, voter
 
         return sorted(leader.followers, key=rank)

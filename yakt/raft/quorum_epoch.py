@@ -13,11 +13,10 @@ from yakt.raft.roles import Follower, Leader, LeaderContact, Prospective, Resign
 
 def send_begin_requests(quorum: Quorum, effects: Effects, leader: Leader) -> None:
     """Send BeginQuorumEpoch to each voter that has not fetched for half a fetch timeout."""
-    interval = quorum.config.fetch_timeout / 2
     for voter, progress in leader.followers.items():
-        if effects.now - progress.last_fetch >= interval:
+        if effects.now - progress.last_fetch >= quorum.distances.timeouts_with(voter).fetch / 2:
             send_begin_request(quorum, effects, leader, voter)
-    leader.begin_at = Instant(effects.now + interval)
+    leader.begin_at = Instant(effects.now + quorum.config.fetch_timeout / 2)
 
 
 def send_begin_request(quorum: Quorum, effects: Effects, leader: Leader, voter: NodeId) -> None:
@@ -105,8 +104,8 @@ def on_end_request(
     contest.successor = next(iter(request.preferred_successors), None)
 
     pause = successor_backoff(quorum.config.election_timeout, request.preferred_successors, quorum.me.id)
-    if contest.successor not in (None, quorum.me.id):
-        pause += transitions.time_for_distant_successor(quorum)
+    if contest.successor is not None and contest.successor != quorum.me.id:
+        pause += transitions.time_for_distant_successor(quorum, contest.successor)
     role.deadline = contest.not_before(Instant(effects.now + pause))
 
 

@@ -117,6 +117,7 @@ def become_prospective(quorum: Quorum, effects: Effects) -> None:
     assert isinstance(quorum.role, Unattached | Follower | Candidate | Resigned)
     assert quorum.may_stand, "an observer stands for election"
     now = effects.now
+    quorum.contest.has_stood = True
     _enter(
         quorum,
         effects,
@@ -273,14 +274,16 @@ def _candidate(quorum: Quorum, effects: Effects) -> Candidate:
 
 def _resigned(quorum: Quorum, effects: Effects, successors: tuple[NodeId, ...]) -> Resigned:
     now = effects.now
-    deadline = Instant(quorum.election_deadline(now) + time_for_distant_successor(quorum))
+    deadline = quorum.election_deadline(now)
+    if successors:
+        deadline = Instant(deadline + time_for_distant_successor(quorum, successors[0]))
     return Resigned(deadline=deadline, request_at=now, preferred_successors=successors)
 
 
-def time_for_distant_successor(quorum: Quorum) -> float:
+def time_for_distant_successor(quorum: Quorum, successor: NodeId) -> float:
     """How much longer the other voters wait for a chosen successor because of long links.
 
     The resignation, the pre-vote and the request for votes take two round trips. A third allows for jitter.
     """
-    round_trip = quorum.distances.to_farthest_voter
+    round_trip = max(quorum.distances.to(successor), quorum.distances.to_majority)
     return 0.0 if round_trip <= LONG_LINK_S else 3 * min(round_trip, quorum.timeouts.election)

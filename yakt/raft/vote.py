@@ -19,7 +19,7 @@ timeout. This ends when the follower hears from a leader. A false alarm is harml
 the leader refuse the pre-vote. On long links, `yakt.raft.precedence` decides which of several voters goes first.
 """
 
-from yakt.ids import Instant, NodeId, OffsetAndEpoch
+from yakt.ids import Instant, NodeId
 from yakt.raft import precedence, transitions
 from yakt.raft.effects import Effects, Send
 from yakt.raft.events import Source
@@ -71,6 +71,7 @@ def _send_request(quorum: Quorum, effects: Effects, role: Prospective | Candidat
                 log_end_offset=end.offset,
                 pre_vote=role.pre_vote,
                 cluster_id=quorum.cluster_id,
+                majority_round_trip_ms=round(quorum.distances.to_majority * 1000),
             ),
             correlation,
         )
@@ -116,15 +117,14 @@ def _decide(quorum: Quorum, effects: Effects, source: Source, request: VoteReque
         return Error.NONE, False  # This node is about to bootstrap a cluster alone, as its configuration says.
     if request.log_end_offset == 0 and quorum.trust.repaired_voters(quorum.linked):
         return Error.NONE, False  # The candidate may not have met the cluster that it must join.
-    candidates_log = OffsetAndEpoch(request.last_epoch, request.log_end_offset)
-    is_up_to_date = candidates_log >= quorum.log.end
+    is_up_to_date = request.log_end >= quorum.log.end
     if request.pre_vote:
         if not can_grant_pre_vote(quorum.role):
             return Error.NONE, False
         if not is_up_to_date:
-            precedence.on_shorter_rival(quorum, effects.now)
+            precedence.on_shorter_rival(quorum, effects, candidate.id)
             return Error.NONE, False
-        return Error.NONE, precedence.admits_rival(quorum, effects, candidate.id, candidates_log)
+        return Error.NONE, precedence.admits_rival(quorum, effects, request)
     if quorum.election.voted is not None:
         return Error.NONE, quorum.election.voted == candidate
     granted = is_up_to_date and can_grant_vote(quorum.role, quorum.election.voted, quorum.election.leader_id)

@@ -172,8 +172,8 @@ MUTANTS = (
         edits=(
             (
                 "yakt/raft/vote.py",
-                "candidates_log >= quorum.log.end\n",
-                "candidates_log is not None\n",
+                "request.log_end >= quorum.log.end\n",
+                "request.log_end is not None\n",
             ),
         ),
         checks=frozenset({"S6"}),
@@ -184,7 +184,7 @@ MUTANTS = (
         edits=(
             (
                 "yakt/raft/vote.py",
-                "candidates_log >= quorum.log.end\n",
+                "request.log_end >= quorum.log.end\n",
                 "request.log_end_offset >= quorum.log.end_offset\n",
             ),
         ),
@@ -474,7 +474,7 @@ MUTANTS = (
     Mutant(
         name="M39-election-timeouts-are-not-random",
         edits=(
-            ("yakt/raft/quorum.py", "election_timeout * (1 + self.random())", "election_timeout * 1.5"),
+            ("yakt/raft/quorum.py", "election * (1 + self.random())", "election * 1.5"),
             ("yakt/raft/quorum.py", "slack) * self.random()", "slack) * 0.5"),
             ("yakt/raft/quorum.py", "fast_election_backoff * self.random()", "fast_election_backoff * 0.5"),
         ),
@@ -810,11 +810,11 @@ MUTANTS = (
         name="M83-a-leader-waits-for-distant-voters-no-longer-than-for-near-ones",
         edits=(("yakt/raft/distances.py", "self.check_quorum * fetch / self.fetch", "self.check_quorum"),),
         checks=frozenset({"L17"}),
-        shape={**REGIONS, "clock_skew": 0.2},
+        shape={**REGIONS, "nodes": 2, "spares": 0, "change_voters_every": None, "clock_skew": 0.1},
     ),
     Mutant(
         name="M84-nobody-withdraws-when-pre-votes-cross",
-        edits=(("yakt/raft/precedence.py", "if _goes_first(quorum, rival, rivals_log):", "if False:"),),
+        edits=(("yakt/raft/precedence.py", " and not _goes_first(quorum, request):", ":"),),
         checks=frozenset({"L18"}),
         shape=REGIONS,
     ),

@@ -24,7 +24,7 @@ def reasons_at(cluster, node):
 
 
 def test_distant_voters_count_at_every_moment_between_their_fetches():
-    cluster = cluster_after("distance all 700ms\nrun 6s")
+    cluster = cluster_after("meet 2 3\ndistance all 700ms\nrun 6s")
     rows = leader_rows(cluster)
     assert [row.pairs.get("round_trip_ms") for row in rows] == [None, 700, 700]
     assert reasons_at(cluster, 2) == []

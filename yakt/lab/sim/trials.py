@@ -122,7 +122,9 @@ def _check_tolerates(simulation: Simulation, ailing: SimulatedNode | None, limit
     # a follower says so in its next fetch.
     slack = 0.0 if ailing is None or ailing.core is None else ailing.core.quorum.pace.slack
     timeouts = 1.5 if ailing is None else 2.5
-    scheduler.run(until=scheduler.now + (timeouts * parameters.fetch_timeout + slack) / (1 - parameters.clock_skew))
+    stretched = [node.core.quorum.timeouts.fetch for node in operator.leaders if node.core is not None]
+    fetch_timeout = max(stretched, default=parameters.fetch_timeout)
+    scheduler.run(until=scheduler.now + (timeouts * fetch_timeout + slack) / (1 - parameters.clock_skew))
     wait(simulation, limit, lambda: bool(operator.leaders), "L9 HealthyMajorityServes", "no leader")
     leader = operator.leaders[-1]
     assert leader.core is not None
