@@ -70,7 +70,7 @@ class Forecasts:
     async def _is_confirmed(self) -> bool:
         """Whether a leader confirms this node's state. Even with `read=local`, only a current state is called safe."""
         try:
-            await self._view.confirm(Options(timeout_ms=CONFIRM_MS))
+            await self._view.confirm(Options(timeout_ms=CONFIRM_MS + int(1000 * self._view.link_delay_s)))
         except RefusedError:
             return False
         return True

@@ -28,7 +28,11 @@ from yakt.node.replica_view import ReplicaView
 from yakt.queries.explain import is_simulated
 from yakt.queries.isr_history import IsrHistory
 from yakt.queries.newer_features import upgrade_advice
+from yakt.raft.distances import LONG_LINK_S
 
+_TRIPS_OF_REQUEST = 5
+"""A follower's request travels to the leader and back, and the leader's to a majority. Each may have to wait for an
+earlier one, and the follower may then still lack the last records."""
 _SEARCH_S = 3.0
 """An empty node that has found no leader after this many seconds reports itself as a voter, if its configuration says
 that it is one."""
@@ -55,6 +59,14 @@ class LocalNode(ReplicaView):
     @property
     def failed_decisions(self) -> int:
         return self.driver.faults.count
+
+    @property
+    def link_delay_s(self) -> float:
+        quorum = self.driver.core.quorum
+        round_trip = quorum.distances.to_farthest_voter
+        if round_trip <= LONG_LINK_S:
+            return 0.0
+        return _TRIPS_OF_REQUEST * min(round_trip, quorum.timeouts.request)
 
     def backlogs(self) -> list[budget.Backlog]:
         overdue_s = 0.0 if self.active is None else self.active.overdue_s(self.now())

@@ -99,6 +99,11 @@ class LogView(ABC):
             assert isinstance(refusals[0], RefusedError)
             raise refusals[0]
 
+    @property
+    def link_delay_s(self) -> float:
+        """How much longer a confirmation or a write may take because the voters are far apart; 0 on short links."""
+        return 0.0
+
     def knows_min_isr(self) -> bool:
         """Whether `settings` have the min.insync.replicas that the brokers use, and not just Kafka's default."""
         return self.is_min_isr_given

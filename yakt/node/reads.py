@@ -143,6 +143,11 @@ class ReadService:
         """See `MetadataService.requires_login`."""
         return self.submissions.access is not None
 
+    @property
+    def link_delay_s(self) -> float:
+        """See `LogView.link_delay_s`."""
+        return self.view.link_delay_s
+
     async def read_barrier(self) -> None:
         """See `MetadataService.read_barrier`."""
         await self.view.confirm(Options())

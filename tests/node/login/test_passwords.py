@@ -25,6 +25,7 @@ class Node:
         self.newer: dict[tuple[str, int], Any] = {}
         self.image: Any = SimpleNamespace(scram=self.scram, scram_table=SimpleNamespace(changes=0, items={}))
         self.checks = 0
+        self.link_delay_s = 0.0
         self.passwords = Passwords(self, self.in_thread)
 
     async def in_thread(self, check: Callable[[], bool]) -> bool:

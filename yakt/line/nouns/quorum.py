@@ -97,7 +97,9 @@ QUORUM = (
             "Start the node first, with an empty data directory.",
             "The command makes two changes: it removes the voter with the old disk, then adds it with the "
             "new one. If the command is interrupted, repeat it: it resumes where it stopped.",
+            "Its timeout= is 15000 by default, because both changes together take many round trips.",
         ),
+        works_ms=10_000,
         examples=(Example(line="QUORUM REPLACE id=3", text="node 3 votes again, with its new disk"),),
     ),
     CommandSpec(

@@ -62,6 +62,9 @@ class CredentialSource(Protocol):
     @property
     def image(self) -> MetadataImage: ...
 
+    @property
+    def link_delay_s(self) -> float: ...
+
     async def read_barrier(self) -> None: ...
 
 
@@ -126,7 +129,7 @@ class Passwords:
     async def challenge(self, user: str, mechanism: int) -> ScramChallenge:
         """See `ControllerService.scram_challenge`."""
         if not self._has_caught_up:
-            with trio.move_on_after(CATCH_UP_S), suppress(RefusedError):
+            with trio.move_on_after(CATCH_UP_S + self._metadata.link_delay_s), suppress(RefusedError):
                 await self._metadata.read_barrier()
                 self._has_caught_up = True
         row = self._metadata.image.scram.get((user, mechanism))
@@ -186,7 +189,7 @@ class Passwords:
         tried = scram_credentials(self._metadata.image, user)
         found = await self._first_match(password, tried or [self._decoys.credential(self._metadata.image, user, 1)])
         if found is None:
-            with trio.move_on_after(CATCH_UP_S), suppress(RefusedError):
+            with trio.move_on_after(CATCH_UP_S + self._metadata.link_delay_s), suppress(RefusedError):
                 await self._metadata.read_barrier()  # the password may have been set at another node just now
             if newer := [one for one in scram_credentials(self._metadata.image, user) if one not in tried]:
                 found = await self._first_match(password, newer)

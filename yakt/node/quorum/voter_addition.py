@@ -34,7 +34,8 @@ async def add_voter(node: LocalNode, request: Request) -> Result:
         result = await node.leadership.write(msgspec.structs.replace(request, options=options))
         result = invite(node, request, result)
         is_early = isinstance(result, RefusedError) and result.code in _PASSING and not options.check
-        if not is_early or trio.current_time() + PAUSE_S + ANSWER_S >= deadline:
+        # An attempt that runs into the timeout would replace the reason by an unknown outcome.
+        if not is_early or trio.current_time() + PAUSE_S + ANSWER_S + node.link_delay_s >= deadline:
             return result
         await trio.sleep(PAUSE_S)
 

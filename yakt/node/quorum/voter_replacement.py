@@ -21,21 +21,48 @@ from yakt.metadata.request import Request
 from yakt.node.errors import timed_out
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.commands import leader_rows, wait_for_leader_s
+from yakt.node.quorum.voter_addition import add_voter
 
 PAUSE_S = 0.05
 """How long to wait before a step is tried again."""
 MEET_MS = 2000
 """Milliseconds that the node gets to connect to the leader and fetch, because it may have just been started."""
+CAUGHT_UP_S = 0.2
+"""A new disk has caught up if it is at most this far behind the leader, apart from the delay of a long link."""
 ANSWER_S = 0.2
 """Seconds before the request's timeout at which we give up and report that the replacement is incomplete."""
+
+
+class _CatchUp:
+    """Judges from successive rows of the leader whether a disk has caught up.
+
+    While records are written more often than once in a round trip, the lag is never 0. So it also suffices that the
+    disk has reached the offset at which the leader's log ended a moment ago.
+    """
+
+    def __init__(self) -> None:
+        self._log_end = 0
+        self._valid_until = -math.inf
+
+    def is_done(self, replica: Mapping[str, Value], within_s: float) -> bool:
+        end = replica["end"]
+        lag = replica["lag"]
+        if not isinstance(end, int) or not isinstance(lag, int):
+            return False
+
+        if trio.current_time() > self._valid_until:
+            self._log_end = end + lag
+            self._valid_until = trio.current_time() + within_s
+        return end >= self._log_end
 
 
 async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result:
     """Continue from the leader's current state, until the node votes with its new disk. Raises RefusedError."""
     began = trio.current_time()
+    catch_up = _CatchUp()
     with trio.move_on_after(max(request.options.timeout_ms / 1000 - ANSWER_S, ANSWER_S)):
         while True:
-            result = await _step(node, request, voter, since_ms=(trio.current_time() - began) * 1000)
+            result = await _step(node, request, voter, catch_up, since_ms=(trio.current_time() - began) * 1000)
             if isinstance(result, Answer) or (isinstance(result, RefusedError) and not may_pass(result)):
                 return result
             await trio.sleep(PAUSE_S)
@@ -47,7 +74,7 @@ def may_pass(refusal: RefusedError) -> bool:
     return isinstance(refusal, NotLeaderError) or refusal.maybe or refusal.code in ("CHANGE_IN_PROGRESS", "NO_LEADER")
 
 
-async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) -> Result | None:
+async def _step(node: LocalNode, request: Request, voter: int, catch_up: _CatchUp, since_ms: float) -> Result | None:
     """Make the next of the two changes.
 
     Returns None if the caller should call again, because the first change is done or nothing can be done yet.
@@ -68,7 +95,7 @@ async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) 
             # voter.
             added = AddVoter(voter, parse_uuid(str(old["directory"])))
             return await node.leadership.write(msgspec.structs.replace(request, command=added))
-        if since_ms < MEET_MS:
+        if since_ms < MEET_MS + 1000 * node.link_delay_s:
             return None
         if old is None:
             raise errors.voter_not_found(
@@ -82,9 +109,12 @@ async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) 
         )
     if old is None:
         added = AddVoter(voter, parse_uuid(str(new["directory"])))
-        options = msgspec.structs.replace(request.options, if_offset=None)  # the first step has changed the voters
-        return await node.leadership.write(Request(added, request.origin, options))
-    if new["lag"] != 0 and not request.options.check:
+        # The first step has changed the voters, so `if-offset=` no longer holds. The quorum now lacks a voter, so one
+        # late answer of the new disk must not end the command: `add_voter` tries until the time is up.
+        left_ms = max(1, int(request.options.timeout_ms - since_ms - 1000 * ANSWER_S))
+        options = msgspec.structs.replace(request.options, if_offset=None, timeout_ms=left_ms)
+        return await add_voter(node, Request(added, request.origin, options))
+    if not catch_up.is_done(new, CAUGHT_UP_S + node.link_delay_s) and not request.options.check:
         return None  # Wait until the new disk has caught up: once the old one is removed, the quorum needs it soon.
     directory = old["directory"] or format_uuid(ZERO_UUID)
     removed = RemoveVoter(voter, parse_uuid(str(directory)))

@@ -31,7 +31,8 @@ async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -
             driver = node.driver
             return Answer({"offset": driver.loader.end_offset, "voters": list(driver.core.voter_ids), "changed": False})
         may_come = result.code == "VOTER_NOT_READY" and not request.options.check
-        if not (may_come or may_pass(result)) or trio.current_time() + PAUSE_S + 2 * ANSWER_S >= deadline:
+        has_time = trio.current_time() + PAUSE_S + 2 * ANSWER_S + node.link_delay_s < deadline
+        if not (may_come or may_pass(result)) or not has_time:
             return result
         await trio.sleep(PAUSE_S)
 
