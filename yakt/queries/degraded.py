@@ -13,7 +13,7 @@ from yakt.queries.in_words import brokers, numbers
 BROKERS_MAX = 5
 """A reply names at most this many brokers. BROKER LIST has the signs of all."""
 SLOW_LINK_TIMEOUT_MS = 15_000
-"""Enough for the batch of a topic with 10,000 partitions at 1 Mbit/s."""
+"""A topic with 10,000 partitions is a batch of about a megabyte, which takes 8 s at 1 Mbit/s."""
 
 
 def describe_signs(signs: BrokerSigns) -> Iterator[Reason]:

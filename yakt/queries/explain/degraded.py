@@ -57,6 +57,7 @@ def slow_link(context: ExplainContext, broker_id: int) -> Iterator[Finding]:
     if (batch := context.stuck.get(broker_id)) is not None:
         yield Finding(f"Broker {broker_id} {describe_stuck(batch)}.")
         yield Finding("Until then, it does not know of later topics and leaders, even where it is listed as in sync.")
+        yield Finding("With those timeouts, it can be fenced briefly when the active controller hangs or vanishes.")
 
 
 def _signs(signs: BrokerSigns) -> Iterator[Finding]:
