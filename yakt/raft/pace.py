@@ -41,6 +41,7 @@ class Pace:
     """Since when a sync has been due or running; infinity if there is none."""
     is_probing: bool = False
     """Whether the running sync only tests the disk, and flushes no records."""
+    _is_probe_spoiled: bool = False
     _last_sync: float = inf
     _usual_sync: float = 0.0
     _blocked: float = 0.0
@@ -48,10 +49,13 @@ class Pace:
 
     def on_synced(self, now: Instant) -> None:
         """Record that a sync has ended. A single slow sync among fast ones does not increase the slack."""
-        took = now - self.sync_since if self.sync_since != inf else 0.0
-        self._usual_sync, self._last_sync = min(took, self._last_sync), took
-        if self.is_probing:
-            self._blocked = 0.0
+        if self._is_probe_spoiled:
+            self._is_probe_spoiled = False
+        else:
+            took = now - self.sync_since if self.sync_since != inf else 0.0
+            self._usual_sync, self._last_sync = min(took, self._last_sync), took
+            if self.is_probing:
+                self._blocked = 0.0
         self.sync_since, self.is_probing = Instant(inf), False
         if self.slack or self._usual_sync >= SLOW_S:
             self._update()
@@ -60,6 +64,8 @@ class Pace:
         """The disk has kept this node from running."""
         self._blocked = max(self._blocked, seconds)
         self.sync_since = Instant(self.sync_since + seconds)
+        # A probe goes on in its thread meanwhile. Without the blocked time, even a slow disk would then look fast.
+        self._is_probe_spoiled = self.is_probing
         self._update()
 
     def on_new_epoch(self) -> None:
