@@ -46,6 +46,17 @@ async def test_only_the_broker_that_repeats_an_offset_gets_a_quarter_of_the_log(
         assert len((await fetch_log(await server.connect(), offset, other_id)).records) > 128 * KIB
 
 
+async def test_a_lost_response_counts_even_if_it_was_cached_before_the_last_commit(server, monkeypatch):
+    client = await server.connect()
+    offset = await follow(server, client)
+    await write_200_kib(server)
+    monkeypatch.setattr(fetches, "BEHIND_RECORDS", 10)
+    for limit in (256 * KIB, 64 * KIB, 16 * KIB):
+        await fetch_log(client, offset, broker_id=12)
+        await write(server, large_write(limit, 10))
+        assert len((await fetch_log(client, offset)).records) <= limit
+
+
 async def test_a_broker_that_repeats_a_position_gets_a_quarter_of_the_snapshot_and_then_more(server):
     await write_200_kib(server)
     end = (await server.service.submit(parse("SNAPSHOT CREATE wait=true"))).pairs["offset"]

@@ -43,11 +43,11 @@ class SharedResponses:
             key = replace(request, replica=None, max_bytes=size_max)
         kept = self._kept.get(key) if committed is not None and request.epoch == core.epoch else None
         earlier = None if kept is None else kept.message
-        if isinstance(earlier, FetchResponse) and earlier.high_watermark != committed:
+        if kept is not None and isinstance(earlier, FetchResponse) and earlier.high_watermark != committed:
             if not _is_full(earlier):
                 kept = None
             elif request.replica is None:
-                return SharedResult(replace(earlier, high_watermark=committed))
+                return SharedResult(replace(earlier, high_watermark=committed), kept.size)
         if kept is None:  # The core has noted this fetch already, so it is asked without the replica.
             return self._keep(key, self._ask_core(replace(request, replica=None, max_bytes=size_max)))
         return kept
