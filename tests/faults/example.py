@@ -1,7 +1,10 @@
 """The history of a healthy cluster, which the tests of the checks then spoil."""
 
+from msgspec.structs import replace
+
 from tests.faults.history import (
     ACKS_1,
+    COMMIT,
     JAVA,
     LEDGER,
     LEDGER_PARTITIONS,
@@ -11,6 +14,7 @@ from tests.faults.history import (
     Answers,
     Event,
     History,
+    LedgerEntry,
     Metadata,
     Options,
     PartitionState,
@@ -54,3 +58,15 @@ def events(steps):
         for server, lost in victims(step.kind, target, tuple(one for one in peers if one != target)).items():
             found.append(Event(step.kind, server, step.start, step.end, lost))
     return found
+
+
+def with_skipped_marker(number, next_marker):
+    """Partition 0 has this transaction's record at 10 s, no leader from 11 s, and the next record at 20 s."""
+    history = example(seconds=2)
+    history.metadata.partitions["ledger:0"] = [IN_SYNC, replace(IN_SYNC, since=11, leader=-1)]
+    history.skips = [(12, 0)]
+    history.ledger_logs = {0: [LedgerEntry(10, number), LedgerEntry(20, "9"), LedgerEntry(21, next_marker)]}
+    others = [record for record in history.records[LEDGER] if record != (0, number)]
+    history.records[LEDGER] = [*others, (0, number)] if next_marker == COMMIT else others
+    history.consumed = set(history.records[LEDGER])
+    return history

@@ -7,9 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from tests.faults import __main__ as command
-from tests.faults.example import example
+from tests.faults.example import example, with_skipped_marker
 from tests.faults.history import COMMIT, TOPIC
-from tests.faults.test_markers import with_skipped_marker
 
 
 @pytest.fixture

@@ -5,24 +5,11 @@ from datetime import datetime
 import pytest
 from msgspec.structs import replace
 
-from tests.faults.example import IN_SYNC, example
+from tests.faults.example import with_skipped_marker
 from tests.faults.history import ABORT, COMMIT, LEDGER, TOPIC, LedgerEntry
 from tests.faults.markers import parse_ledger, parse_skips
 from tests.faults.report import Verdict, format_report, verdict
 from yakt.lab.broker.batches import Marker, marker_batch
-
-
-def with_skipped_marker(number, next_marker):
-    """Partition 0 has this transaction's record at 10 s, no leader from 11 s, and the next record at 20 s."""
-    history = example(seconds=2)
-    history.metadata.partitions["ledger:0"] = [IN_SYNC, replace(IN_SYNC, since=11, leader=-1)]
-    history.skips = [(12, 0)]
-    history.ledger_logs = {0: [LedgerEntry(10, number), LedgerEntry(20, "9"), LedgerEntry(21, next_marker)]}
-    others = [record for record in history.records[LEDGER] if record != (0, number)]
-    history.records[LEDGER] = [*others, (0, number)] if next_marker == COMMIT else others
-    history.consumed = set(history.records[LEDGER])
-    return history
-
 
 HARMS = {
     ("2", ABORT): "1 records of committed transactions are lost",
