@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.controller.cluster import Cluster
+from tests.controller.typed_lines import run
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata import queries as q
@@ -101,3 +102,17 @@ def test_if_offset_is_of_one_entity() -> None:
     cluster.do(c.DeleteQuotas(ALICE), if_offset=end)
     with pytest.raises(RefusedError, match="changed at offset"):
         cluster.do(c.DeleteQuotas(BATCH_OF_ANY), if_offset=end)
+
+
+def test_an_ip_with_a_user_is_refused_in_kafkas_words():
+    with pytest.raises(RefusedError, match="Invalid quota entity combination"):
+        Cluster().do(c.AlterQuota((("ip", "10.0.0.7"), *ALICE), (QuotaChange(RATE, 1.0),)))
+
+
+def test_a_rate_can_be_javas_largest_long():
+    cluster = Cluster()
+    run(cluster, f"QUOTA SET user=alice {RATE}=9223372036854776000")  # Long.MAX_VALUE as a double
+    [row] = answer(cluster.image, q.ListQuotas()).rows
+    assert row.pairs["value"] == 2**63
+    with pytest.raises(RefusedError, match="more than 2"):
+        cluster.do(c.AlterQuota(ALICE, (QuotaChange(RATE, 1e19),)))

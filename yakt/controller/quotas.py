@@ -19,6 +19,8 @@ KINDS = ("user", "client-id", IP)
 CLIENT_KEYS = ("producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate")
 IP_KEYS = ("connection_creation_rate",)
 WHOLE_NUMBER_KEYS = ("producer_byte_rate", "consumer_byte_rate", "connection_creation_rate")
+WHOLE_NUMBER_MAX = 2.0**63
+"""Java's Long.MAX_VALUE as a double, which rounds it up. Clients set this value to exempt somebody from a default."""
 
 
 def alter(state: State, command: AlterQuota, context: DecisionContext) -> Decision:
@@ -89,7 +91,9 @@ def _check_entity(entity: EntityParts) -> None:
         if name is not None and is_too_long(name):
             raise errors.invalid_request(f"{kind} is longer than {STRING_SIZE_MAX} bytes")
         if kind == IP and len(kinds) > 1:
-            raise errors.invalid_request("an ip cannot be combined with a user or client-id")
+            raise errors.invalid_request(
+                "Invalid quota entity combination: an ip cannot be combined with a user or client-id"
+            )
         if kind == IP and name is not None:
             try:
                 ipaddress.ip_address(name)
@@ -100,5 +104,5 @@ def _check_entity(entity: EntityParts) -> None:
 def _check_value(key: str, value: float) -> None:
     if not value > 0:
         raise errors.invalid_request(f"Quota {key} must be greater than 0, not {value:g}", key=key)
-    if key in WHOLE_NUMBER_KEYS and (value != int(value) if value < 2**63 else True):
-        raise errors.invalid_request(f"{key} cannot be a fractional value, or 2^63 and more: {value!r} is", key=key)
+    if key in WHOLE_NUMBER_KEYS and (value > WHOLE_NUMBER_MAX or value != int(value)):
+        raise errors.invalid_request(f"{key} cannot be a fractional value, or more than 2^63: {value!r} is", key=key)
