@@ -44,8 +44,22 @@ def test_the_brokers_properties_permit_what_kafkas_defaults_do_not(entries, line
     assert run(having(*entries.split()), line) == ""
 
 
+@pytest.mark.parametrize(
+    ("key", "value", "allowed"),
+    [
+        ("streams.session.timeout.ms", 1, "in the range 45000 to 60000 inclusive"),
+        ("streams.num.standby.replicas", 3, "less than or equal to 2"),
+        ("streams.task.offset.interval.ms", 1, "greater than or equal to 15000"),
+    ],
+)
+def test_a_value_beyond_the_limits_of_groups_is_refused_in_kafkas_words(key, value, allowed):
+    with pytest.raises(RefusedError) as refused:
+        run(having(), f"CONFIG SET group/g {key}={value}")
+    assert refused.value.message.startswith(f"{key} must be {allowed}. The value given is {value}.")
+
+
 def test_a_lower_limit_applies_too():
-    with pytest.raises(RefusedError, match="no more than 50000"):
+    with pytest.raises(RefusedError, match="45000 to 50000"):
         run(
             having("group.consumer.max.session.timeout.ms=50000"),
             "CONFIG SET group/g consumer.session.timeout.ms=50001",

@@ -95,13 +95,26 @@ class Limits:
         self._min, self._max = f"group.{kind}.min.{rest}", f"group.{kind}.max.{rest}"
         self.properties = {key: limit for key, limit in ((self._min, least), (self._max, most)) if limit is not None}
 
-    def __call__(self, value: str, properties: Mapping[str, str] = _NONE) -> str | None:
+    def __call__(self, value: str) -> str | None:
+        """Check the part of the rule that no property changes."""
+        return int_from(0)(value)
+
+    def check_range(self, name: str, number: int, properties: Mapping[str, str]) -> None:
+        """Raises RefusedError, with the key words of Kafka's message, if the brokers' `properties` forbid a value."""
         limits = {key: int(properties.get(key, default)) for key, default in self.properties.items()}
-        wrong = int_from(limits.get(self._min, 0), limits.get(self._max, INT_MAX))(value)
-        if wrong is None or int_from(0)(value) is not None:
-            return wrong
-        key = self._min if int(value.strip(JAVA_BLANKS)) < limits.get(self._min, 0) else self._max
-        return f"{wrong}{_other_property(key)}"
+        least = limits.get(self._min, 0)
+        most = limits.get(self._max, INT_MAX)
+        if least <= number <= most:
+            return
+
+        if self._min not in limits:
+            allowed = f"less than or equal to {most}"
+        elif self._max not in limits:
+            allowed = f"greater than or equal to {least}"
+        else:
+            allowed = f"in the range {least} to {most} inclusive"
+        advice = _other_property(self._min if number < least else self._max)
+        raise errors.invalid_config(name, f"{name} must be {allowed}. The value given is {number}{advice}")
 
 
 def _streams_assignor(value: str, properties: Mapping[str, str] = _NONE) -> str | None:
@@ -406,12 +419,11 @@ def check_value(kind: str, name: str, value: str, properties: Mapping[str, str] 
         raise unknown_key(keys, kind, name)
     if len(value) > SHORT_TEXT_MAX:
         check_size(name, value)
-    if type(known.check) is Limits:
-        wrong = known.check(value, properties)
-    else:
-        wrong = _streams_assignor(value, properties) if known.check is _streams_assignor else known.check(value)
+    wrong = _streams_assignor(value, properties) if known.check is _streams_assignor else known.check(value)
     if wrong is not None:
         raise errors.invalid_config(name, invalid_value(name, value, wrong))
+    if type(known.check) is Limits:
+        known.check.check_range(name, int(value.strip(JAVA_BLANKS)), properties)
     if name == "interval.ms" and not PUSH_INTERVAL_MS_MIN <= int(value) <= PUSH_INTERVAL_MS_MAX:
         raise errors.invalid_request(  # not INVALID_CONFIG, as in Kafka
             f"Invalid value {value} for interval.ms, interval must be between {PUSH_INTERVAL_MS_MIN} and "
