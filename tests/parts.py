@@ -19,6 +19,7 @@ PARTS = {
         *_real("clients groups listener_names lockouts policies recommended_configuration secure_cluster security"),
     ),
     "brokers": _real("broker_configs broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"),
+    "suite": ("tests/kafka/suite/",),
     "failures": _real("best_replica crash_detection damaged_batch demotion failures replaced_disks tolerated_failures"),
     "faults": ("tests/faults/", "tests/controller/test_model.py", *_real("false_deliveries skipped_markers")),
     "degraded": ("tests/bench/",),

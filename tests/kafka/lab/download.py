@@ -3,6 +3,7 @@
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.registry import find_registry
 from tests.kafka.lab.streams import find_streams
+from tests.kafka.suite.jars import find_jars
 from yakt.lab.dev.releases import DEFAULT, TRIED, find_release
 
 if __name__ == "__main__":
@@ -10,3 +11,4 @@ if __name__ == "__main__":
         with_class_data(find_release(version, print))
     find_streams(find_release(DEFAULT, print))
     find_registry()
+    find_jars(DEFAULT)

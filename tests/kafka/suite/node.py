@@ -1,0 +1,55 @@
+"""Replaces one controller as an operator would: with `yakt example-config --from-kafka`, and then `yakt serve`."""
+
+import os
+import re
+import shutil
+import tomllib
+from pathlib import Path
+
+from yakt.cli import main
+from yakt.ops.setup.kafka_properties import LINE_PORT, PEER_PORT
+
+PROPERTIES = Path("controller.properties")
+FIRST_ID = 3000
+"""Kafka's harness numbers its controllers from here."""
+
+
+def run(connection):
+    """Serve until SIGTERM. Node.java names the directories, and reads all output."""
+    home, formatted = connection.makefile().readline().rstrip("\n").split("\t")
+    os.chdir(home)
+    os.dup2(connection.fileno(), 1)
+    os.dup2(connection.fileno(), 2)
+
+    # The observer needs the original directory for its own copy of the log.
+    if not Path("data").exists():
+        shutil.copytree(formatted, "data")
+    for previous in Path().glob("node*.toml"):
+        previous.unlink()
+    if main(["example-config", "--from-kafka", str(PROPERTIES)]):
+        return
+    (file,) = Path().glob("node*.toml")
+    file.write_text(_with_voters(_with_acls_enforced(file.read_text())))
+
+    line_port = tomllib.loads(file.read_text())["line"]["listen"].rpartition(":")[2]
+    print(f"configured: pid={os.getpid()} line_port={line_port}")
+    print("exit status", main(["serve", str(file)]))
+
+
+def _with_acls_enforced(text):
+    """Follow the advice of example-config: a node enforces ACLs only if it has a super user."""
+    if re.search(r"(?m)^authorizer\.class\.name=.*\.StandardAuthorizer$", PROPERTIES.read_text()):
+        return text.replace("super_users = []", 'super_users = ["User:nobody"]')
+    return text
+
+
+def _with_voters(text):
+    """A controller that is not yet a voter needs a voter's address, and ports that no other such controller takes."""
+    config = tomllib.loads(text)
+    node_id = config["node"]["id"]
+    if any(voter["id"] == node_id for voter in config["cluster"]["voters"]):
+        return text
+    for table, first_port in (("peer", PEER_PORT), ("line", LINE_PORT)):
+        port = config[table]["listen"].rpartition(":")[2]
+        text = text.replace(f':{port}"', f':{first_port + node_id - FIRST_ID}"')
+    return text.replace("voters = []", f'voters = [{{ id = {FIRST_ID}, address = "localhost:{PEER_PORT}" }}]')
