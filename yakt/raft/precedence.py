@@ -51,6 +51,17 @@ def on_shorter_rival(quorum: Quorum, effects: Effects, rival: NodeId) -> None:
         _stand_now(quorum, effects, rival)
 
 
+def retry_if_rival_refused(quorum: Quorum, effects: Effects) -> None:
+    """Start the pre-vote anew if a voter that has refused it is standing itself.
+
+    A distant voter notices the loss of the leader later, and refuses until then. Its own request shows that it would
+    grant the next pre-vote. The refusal and that request use different connections, so either may arrive first.
+    """
+    role = quorum.role
+    if isinstance(role, Prospective) and role.rivals & role.rejected:
+        transitions.end_pre_vote(quorum, effects, retry_at=quorum.contest.not_before(effects.now))
+
+
 def _competes(quorum: Quorum) -> bool:
     could_lead = quorum.may_stand and not quorum.is_shutting_down and not quorum.lacks_room
     return could_lead and quorum.distances.to_farthest_voter >= CROSSING_S
@@ -90,14 +101,11 @@ def _seeks_leader(quorum: Quorum) -> bool:
 
 
 def _stand_now(quorum: Quorum, effects: Effects, rival: NodeId) -> None:
-    """Ask the rival for its pre-vote at once, unless this node is standing back for a third one.
-
-    A distant voter notices the loss of the leader later, so it may have refused this node's last request. Its own
-    request shows that it would grant the next one.
-    """
+    """Make sure that the rival is asked for its pre-vote, unless this node is standing back for a third one."""
     match quorum.role:
-        case Prospective(rejected=rejected) if rival in rejected:
-            transitions.end_pre_vote(quorum, effects, retry_at=quorum.contest.not_before(effects.now))
+        case Prospective() as role:
+            role.rivals.add(rival)
+            retry_if_rival_refused(quorum, effects)
         case Follower() | Unattached() as role if _seeks_leader(quorum):
             role.deadline = min(role.deadline, quorum.contest.not_before(effects.now))
         case _:

@@ -45,6 +45,8 @@ class Prospective(msgspec.Struct):
     rejected: set[NodeId] = msgspec.field(default_factory=set)
     correlations: dict[NodeId, int] = msgspec.field(default_factory=dict)
     """The correlation ids of this election's requests, by receiver. Responses to an earlier election do not count."""
+    rivals: set[NodeId] = msgspec.field(default_factory=set)
+    """The voters that have asked for a pre-vote meanwhile, and should let this node go first."""
 
 
 class Candidate(msgspec.Struct):

@@ -149,6 +149,7 @@ def on_response(quorum: Quorum, effects: Effects, source: Source, response: Vote
         return  # A repeated request may be answered twice. A vote once granted stays granted.
     elif response.error in (Error.NONE, Error.INVALID_VOTER_KEY):
         role.rejected.add(source)
+        precedence.retry_if_rival_refused(quorum, effects)
     else:
         return  # The request will be repeated.
     count_votes(quorum, effects)

@@ -60,8 +60,9 @@ def _check_leader_stays(simulation: Simulation, connected: list[SimulatedNode], 
     if is_whole and simulation.operator.leaders:
         leader = simulation.operator.leaders[-1]
         follower = scheduler.random.choice([node for node in connected if node is not leader])
-        simulation.log(f"resets the connection from {follower.id} to {leader.id}")
-        simulation.network.disconnect(follower.id, leader.id)
+        if simulation.operator.can_go_on(without=[follower]):  # Otherwise no majority would be connected meanwhile.
+            simulation.log(f"resets the connection from {follower.id} to {leader.id}")
+            simulation.network.disconnect(follower.id, leader.id)
 
     scheduler.run(until=scheduler.now + STABLE_FOR_S)
     if len(simulation.lineages.main.checker.leaders) > elections_before or not simulation.operator.leaders:
