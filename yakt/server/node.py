@@ -155,7 +155,7 @@ async def _serve(
     start_supervised(nursery, "figures", local.figure_history.run)
     if driver.core.voter_ids == (local.node_id,) and not driver.core.is_leader:
         # Wait briefly, so that a single voter is already the leader when its first client is served.
-        with trio.move_on_after(2 * FOUNDING_WAIT_S):
+        with trio.move_on_after(driver.core.config.founding_wait + FOUNDING_WAIT_S):
             await local.leadership.wait_change()
     log_elections(driver)
     start_supervised(nursery, "leader log", LeaderLog(driver, local.explainer).run)

@@ -13,6 +13,7 @@ from yakt.metadata.kafka_releases import parse_release
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
+from yakt.net.listening import is_loopback
 from yakt.node.figures import disk_bytes
 from yakt.peer.security import PeerSecurity
 from yakt.raft.core import RaftConfig
@@ -20,6 +21,8 @@ from yakt.storage.store import LogLimits
 
 FOUNDING_WAIT_S = 0.3
 """See `RaftConfig.founding_wait`."""
+FOUNDING_WAIT_ON_NETWORK_S = 1.5
+"""Enough for a node at a round trip of 300 ms to dial again, set up TLS and send its hello."""
 PIECE_BYTES_MIN = 256 * 1024
 """The minimum to which the segment size and the snapshot interval in bytes are reduced to fit the retention."""
 
@@ -37,9 +40,15 @@ def raft_config(config: Config) -> RaftConfig:
         fetch_timeout=config.quorum.fetch_timeout_ms / 1000,
         kraft_version=config.quorum.kraft_version,
         observers_max=config.limits.observers,
-        # with port 0, no other node can know this node's address yet
-        founding_wait=FOUNDING_WAIT_S if config.peer.listen.port else 0.0,
+        founding_wait=_founding_wait(config.peer.listen),
     )
+
+
+def _founding_wait(peer_address: Address) -> float:
+    """A starting node has measured no round trip yet, so only its address tells how far away the others can be."""
+    if not peer_address.port:
+        return 0.0  # No other node can know this node's address yet.
+    return FOUNDING_WAIT_S if is_loopback(peer_address.host) else FOUNDING_WAIT_ON_NETWORK_S
 
 
 def log_settings(config: Config) -> LogConfig:

@@ -1,0 +1,17 @@
+import attrs
+import pytest
+
+from tests.support.voters import voter_configs
+from yakt.config.settings import Listener
+from yakt.net.address import Address
+from yakt.server.settings import raft_config
+
+
+@pytest.mark.parametrize(
+    ("listen", "seconds"),
+    [("127.0.0.1:7101", 0.3), ("localhost:7101", 0.3), ("0.0.0.0:7101", 1.5), ("[::]:7101", 1.5), ("node1:7101", 1.5)],
+)
+def test_an_only_voter_waits_longer_for_its_real_cluster_if_that_can_be_far_away(tmp_path, listen, seconds):
+    address = Address.parse(listen)
+    config = attrs.evolve(voter_configs(tmp_path, 1, 1)[0], peer=Listener(address, address))
+    assert raft_config(config).founding_wait == seconds
