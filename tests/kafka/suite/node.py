@@ -24,6 +24,8 @@ def run(connection):
     # The observer needs the original directory for its own copy of the log.
     if not Path("data").exists():
         shutil.copytree(formatted, "data")
+    for converted_store in Path().glob("*.pem"):
+        converted_store.chmod(0o600)
     for previous in Path().glob("node*.toml"):
         previous.unlink()
     if main(["example-config", "--from-kafka", str(PROPERTIES)]):

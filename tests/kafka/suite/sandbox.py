@@ -50,7 +50,8 @@ def fork_node(listener):
 def main():
     prepare_namespaces()
     listener = socket.create_server(("127.0.0.1", PORT))
-    java = subprocess.Popen(sys.argv[1:])
+    # Some tests provoke errors with read-only files, to which root could otherwise write.
+    java = subprocess.Popen(["setpriv", "--bounding-set=-dac_override", "--inh-caps=-dac_override", *sys.argv[1:]])
     java_ended = os.pidfd_open(java.pid)
 
     for module in MODULES:

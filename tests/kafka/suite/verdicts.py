@@ -21,7 +21,6 @@ class Verdict(StrEnum):
     DIFFERENT = "different on purpose"
     UNSUPPORTED = "unsupported"
     NOT_APPLICABLE = "not applicable"
-    NOT_PUBLISHED = "not published"
 
     FAILED = "FAILED"
     OUTDATED = "PASSED, BUT LISTED"

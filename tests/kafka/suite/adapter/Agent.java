@@ -76,7 +76,7 @@ public class Agent implements ClassFileTransformer {
                     if (!Runner.onYakt) return curClaimEpoch() != -1;
                     return raftClient.leaderAndEpoch().isLeader(nodeId());
                 }""", type));
-            for (String write : List.of("createAcls", "deleteAcls", "incrementalAlterConfigs")) {
+            for (String write : List.of("createAcls", "deleteAcls", "incrementalAlterConfigs", "registerBroker")) {
                 type.getDeclaredMethod(write).insertBefore("if (Runner.onYakt) return Writes." + write + "($2);");
             }
         });
@@ -84,7 +84,11 @@ public class Agent implements ClassFileTransformer {
 
     private void adjustClusters() {
         String harness = "org.apache.kafka.common.test.";
-        before(harness + "TestKitNodes$Builder", "setCombined", "$1 = false;");
+        before(harness + "TestKitNodes$Builder", "setCombined", "{ Clusters.isSplit = $1; $1 = false; }");
+        // The controller of a combined server also has the security settings of its broker.
+        edit(harness + "KafkaClusterTestKit$Builder", type -> replace(
+            type.getDeclaredMethod("createNodeConfig"), "setSecurityProtocolProps",
+            "{ $proceed($$); if (Clusters.isSplit) { $2 = brokerSecurityProtocol; $proceed($$); } }"));
         after(harness + "junit.ClusterTestExtensions", "provideTestTemplateInvocationContexts",
             "$_ = Clusters.distinct($_);");
 

@@ -96,6 +96,7 @@ public class Runner implements TestExecutionListener {
     public void executionStarted(TestIdentifier test) {
         LOG.println("=== " + test.getDisplayName());
         Keys.startTest();
+        Clusters.isSplit = false;
     }
 
     @Override

@@ -13,16 +13,18 @@ import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.common.acl.AclBinding;
 import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.message.BrokerRegistrationRequestData;
 import org.apache.kafka.common.message.CreateAclsRequestData;
 import org.apache.kafka.common.message.DeleteAclsRequestData;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.*;
+import org.apache.kafka.metadata.BrokerRegistrationReply;
 import org.apache.kafka.server.authorizer.AclCreateResult;
 import org.apache.kafka.server.authorizer.AclDeleteResult;
 
 /**
- * The harness writes ACLs and configs by calling the controller's methods. These calls become requests to the node.
- * The clusters for which it does so have one controller, with a PLAINTEXT listener.
+ * Some tests prepare their cluster by calling the controller's methods. These calls become requests to the node.
+ * Such clusters have one controller, with a PLAINTEXT listener.
  */
 public class Writes {
     public static CompletableFuture<List<AclCreateResult>> createAcls(List<AclBinding> acls) throws IOException {
@@ -68,6 +70,13 @@ public class Writes {
         var request = new IncrementalAlterConfigsRequest.Builder(changes.keySet(), operations, false).build();
         var response = (IncrementalAlterConfigsResponse) send(request);
         return completedFuture(IncrementalAlterConfigsResponse.fromResponseData(response.data()));
+    }
+
+    public static CompletableFuture<BrokerRegistrationReply> registerBroker(BrokerRegistrationRequestData data)
+            throws IOException {
+        var response = (BrokerRegistrationResponse) send(new BrokerRegistrationRequest.Builder(data).build());
+        Errors.forCode(response.data().errorCode()).maybeThrow();
+        return completedFuture(new BrokerRegistrationReply(response.data().brokerEpoch()));
     }
 
     private static AbstractResponse send(AbstractRequest request) throws IOException {
