@@ -301,3 +301,59 @@ def test_a_shutdown_waits_for_a_slow_broker_only_until_it_is_stuck(fleet):
         answers.append(fleet.do("BROKER HEARTBEAT 1 shutdown=true")["shutdown"])
         fleet.wait(2)
     assert answers == [False, False, False, True]
+
+
+def get_stuck(fleet, broker_id, seconds=8):
+    for _ in range(seconds // 2):
+        send_large_batch(fleet, broker_id)
+        fleet.run(2)
+
+
+def test_a_stuck_broker_is_elected_last(fleet):
+    get_stuck(fleet, 1)
+    fleet.do("BROKER HEARTBEAT 0 shutdown=true")
+    assert fleet.leaders == [2, 1, 2]
+    fleet.cluster.topic("new", [1, 2])
+    image = fleet.cluster.image
+    assert [row.leader for row in image.partitions_of(image.topics.get("new"))] == [2]
+    fleet.do("BROKER FENCE 2")
+    assert (fleet.leaders, fleet.demoted) == ([1, 1, 1], set())
+
+
+def test_a_demoted_broker_hands_no_partition_to_a_stuck_one(fleet):
+    get_stuck(fleet, 1)
+    fleet.do("BROKER DEMOTE 0")
+    get_stuck(fleet, 1)
+    assert fleet.leaders == [2, 1, 2]
+
+
+def test_a_stuck_broker_gets_its_leaderships_back_only_once_it_has_moved_on():
+    fleet = Fleet(on=(), preferred_election_interval_s=5)
+    get_stuck(fleet, 1)
+    fleet.restart(1)
+    get_stuck(fleet, 1, 70)  # longer than the catch-up, which also delays the election
+    assert fleet.leaders == [0, 2, 2]
+    fleet.cluster.active.downloads.note_request(1, Position(8), fleet.now)
+    fleet.run(7)
+    assert fleet.leaders == [0, 1, 2]
+
+
+@pytest.mark.parametrize(("fault", "pause_s"), [("cut off", 35), ("cut off", 5), ("listener", 5)])
+def test_slow_downloads_without_a_loss_excuse_a_broker_only_for_a_while(fleet, fault, pause_s):
+    fleet.fail(0, fault)
+    fleet.run(8)
+    for _ in range(115 // (2 + pause_s)):
+        send_large_batch(fleet, 0)
+        fleet.run(2)
+        fleet.cluster.active.downloads.note_request(0, Position(8), fleet.now)
+        fleet.run(pause_s)
+    assert fleet.signs == {0: [FAULTS[fault]]}
+
+
+@pytest.mark.parametrize(("other_port", "signs"), [(REFUSED, {0: ["unreachable"]}), (UNKNOWN, {})])
+def test_a_stuck_broker_is_excused_unless_all_its_ports_refuse(fleet, other_port, signs):
+    broker = fleet.brokers[0]
+    fleet.answer(broker, other_port)
+    fleet.answer(broker, REFUSED, broker.ports[:1])
+    get_stuck(fleet, 0, 80)
+    assert fleet.signs == signs

@@ -204,6 +204,11 @@ class CrashDetector:
         ports = (port.number for port in broker.ports.values() if port.state is PortState.OPEN)
         return [number for number in ports if self._claims[broker.host, number] == 1]
 
+    def refuses_all(self, broker_id: int) -> bool:
+        """Whether all of the broker's ports refuse the probes. A single such port may be that of a removed listener."""
+        broker = self._brokers.get(broker_id)
+        return broker is not None and all(port.is_refusing for port in broker.ports.values())
+
     def failing_ports(self, broker_id: int) -> dict[int, int]:
         """The ports that should be OPEN but are not, with the number of failures in a row; for `signs`.
 

@@ -141,6 +141,10 @@ class Downloads:
         may_be_receiving = download.is_under_way and SLOW_S <= clock - download.last.sent_at < longest_s
         return may_be_receiving or clock - download.slow_at < AFTERMATH_S
 
+    def loses_responses(self, broker_id: int) -> bool:
+        """Whether the broker's limit has yet to recover from a lost response, which takes a few minutes at most."""
+        return self.limit_of(broker_id) < SIZE_MAX
+
     def stuck(self, clock: float) -> dict[int, Response]:
         """The brokers that are stuck and still trying, each with the response that it cannot receive."""
         return {

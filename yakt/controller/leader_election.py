@@ -16,6 +16,9 @@ leader has lost. So while there is one, rule 3 applies only if the election may 
 If one of the available replicas is on a demoted broker, rule 2 chooses a new leader only among the candidates of the
 best `Rank`, and rule 4 prefers them too. All other partitions are not ranked. A rank never deposes the present leader:
 `demotion` does that by rule 1, once it is safe.
+
+A stuck broker (`downloads`) would not learn that it leads. It ranks as degraded, and even without ranks it is the last
+candidate to replace a leader.
 """
 
 from collections.abc import Container, Sequence
@@ -101,16 +104,21 @@ _DEMOTED_RANKS = frozenset({Rank.DEMOTED, Rank.DEGRADED_AND_DEMOTED})
 
 def rank_of(state: State, broker_id: int) -> Rank:
     """The rank of a broker. One that was demoted automatically counts as degraded until it is promoted."""
-    is_degraded = signs_of(state, broker_id) is not None
+    is_degraded = signs_of(state, broker_id) is not None or broker_id in state.stuck_brokers
     if is_demoted(state, broker_id):
         is_degraded |= demotion_of(state, broker_id) is Demotion.AUTOMATIC
         return Rank.DEGRADED_AND_DEMOTED if is_degraded else Rank.DEMOTED
     return Rank.DEGRADED if is_degraded else Rank.NORMAL
 
 
+def is_avoided(state: State, broker_id: int) -> bool:
+    """Whether a new partition should have another leader than this broker."""
+    return is_demoted(state, broker_id) or broker_id in state.stuck_brokers
+
+
 def first_leader(state: State, isr: Sequence[int]) -> int:
-    """The leader of a new partition: the first in-sync replica, unless that one is demoted."""
-    return min(isr, key=lambda one: rank_of(state, one)) if is_demoted(state, isr[0]) else isr[0]
+    """The leader of a new partition: the first in-sync replica, unless that one is demoted or stuck."""
+    return min(isr, key=lambda one: rank_of(state, one)) if is_avoided(state, isr[0]) else isr[0]
 
 
 def choose_unclean(row: PartitionRow, available: Sequence[int], *, is_requested: bool) -> int:
@@ -209,6 +217,8 @@ class LeaderElection:
             first_choice = clean_choices[0]
             if election is _PREFERRED and first_choice == draft.replicas[0]:
                 return first_choice, False
+            if first_choice in (stuck := self._state.stuck_brokers):
+                first_choice = next((replica for replica in clean_choices if replica not in stuck), first_choice)
             return (row.leader if may_leader_stay else first_choice), False
 
         leader = _last_resort(row, draft, candidates, available, target, election)

@@ -76,6 +76,8 @@ def _elect_preferred(
 ) -> PartitionChangeRecord | None:
     if row.leader in (NO_LEADER, row.replicas[0]) or context.demoter.catch_ups.delays_election(row, context.now):
         return None
+    if row.replicas[0] in state.stuck_brokers:
+        return None  # It would not learn that it leads.
     return elect_one(row, builder)
 
 

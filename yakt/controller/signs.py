@@ -19,7 +19,9 @@ broker must send a heartbeat, and has CONFIRM_S to rejoin, which a broker that w
 ends the sign and clears the reports.
 
 A slow download of metadata (`downloads`) delays the broker's next fetch, and fills the link that its probes and its
-replication use. So no sign starts during one, and the broker's own reports about its followers do not count.
+replication use. So no sign starts during one, and the broker's own reports about its followers do not count. But a
+slow disk delays the next fetch too. So unless the broker loses responses, downloads excuse its probes and its
+replication only for EXCUSE_MAX_S. They never excuse a broker whose ports all refuse, because those answers do arrive.
 
 For each sign, an active broker has a `Status`. Every session starts without a sign, and success always leads to CLEAR:
 
@@ -55,6 +57,7 @@ REJOIN_ROUND_TRIPS = 8
 """Added to CONFIRM_S for a distant broker, which has to connect with TLS, log in and fetch before it can rejoin."""
 REJOIN_S = 30.0
 """Takes the place of CONFIRM_S if the reports are from an earlier session, after which the broker has to catch up."""
+EXCUSE_MAX_S = 60.0
 _SIGNS = tuple(Sign)
 _THROTTLED = "follower.replication.throttled.replicas"
 
@@ -87,6 +90,8 @@ class Evidence:
     reached: tuple[str, ...]
     reporters: tuple[int, ...]
     unreachable_ports: tuple[int, ...] = ()
+    failing_since: float = math.inf
+    """Since when the broker has had failing probes or two reports, without a break."""
 
     def signs_with(self, *wanted: Status) -> set[Sign]:
         """The signs that have one of these statuses."""
@@ -165,16 +170,20 @@ class SignDetector:
         if is_anybody_reached:
             self._first_reached_at = min(self._first_reached_at, clock)
         do_probes_work = is_anybody_reached and clock - self._first_reached_at > 2 * RETRY_KNOWN_MAX_S
+        self._state.stuck_brokers = frozenset(self.downloads.stuck(clock))
         found = []
         for row, known in brokers:
             session = known.session
             is_late = session.origin is None or clock - session.heartbeat_at > session.length_s / 2
             is_delayed = is_late or self.downloads.is_slow(row.id, clock)
             self._judge_fetches(known, clock, is_delayed)
-            self._judge_ports(known, row, crashes, is_excused=is_delayed or not do_probes_work)
+
+            is_link_full = self._judge_link(known, clock)
+            may_lose_probes = is_link_full and crashes is not None and not crashes.refuses_all(row.id)
+            self._judge_ports(known, row, crashes, is_excused=is_late or may_lose_probes or not do_probes_work)
             if known.reporters:
                 round_trip_s = 0.0 if crashes is None else crashes.round_trip_s(row.id)
-                self._judge_reports(known, clock, is_late, round_trip_s)
+                self._judge_reports(known, clock, is_late, is_link_full, round_trip_s)
             if shown := known.signs_with(Status.SHOWN):
                 dropped_by = known.reporters if Sign.DROPPED in shown else ()
                 found.append(BrokerSigns(row.id, row.epoch, Sign.STALLED in shown, known.unreachable_ports, dropped_by))
@@ -189,6 +198,16 @@ class SignDetector:
         """The signs that are not ruled out for a broker; empty if it is seen to work."""
         known = self._evidence_of(broker_id, clock)
         return set(Sign) if known is None else set(Sign) - known.signs_with(Status.CLEAR)
+
+    def _judge_link(self, known: Evidence, clock: float) -> bool:
+        """Note how long the broker's probes or replication have failed, and return whether a download excuses that."""
+        is_failing = known.listening is not Status.CLEAR or len(known.reporters) > 1
+        known.failing_since = min(known.failing_since, clock) if is_failing else math.inf
+
+        broker_id = known.session.broker_id
+        if not self.downloads.is_slow(broker_id, clock):
+            return False
+        return self.downloads.loses_responses(broker_id) or clock - known.failing_since < EXCUSE_MAX_S
 
     def _judge_fetches(self, known: Evidence, clock: float, is_delayed: bool) -> None:
         """Move a broker that does not fetch towards *stalled*. Only `note_fetch` moves it back.
@@ -253,7 +272,9 @@ class SignDetector:
         else:
             known.listening = Status.UNPROVEN
 
-    def _judge_reports(self, known: Evidence, clock: float, is_late: bool, round_trip_s: float) -> None:
+    def _judge_reports(
+        self, known: Evidence, clock: float, is_late: bool, is_link_full: bool, round_trip_s: float
+    ) -> None:
         """Decide whether a broker that leaders have dropped from ISRs gets the sign *dropped*, or is cleared."""
         replicating = known.replicating
         waited_s = clock - replicating.since
@@ -276,7 +297,7 @@ class SignDetector:
             replicating.since = clock
             return
 
-        if replicating.status is not Status.SHOWN and self.downloads.is_slow(known.session.broker_id, clock):
+        if replicating.status is not Status.SHOWN and is_link_full:
             known.replicating = Timed(Status.UNPROVEN, clock)
             return
 

@@ -4,11 +4,10 @@ from collections.abc import Sequence
 
 from yakt.controller.config_rules import check_together
 from yakt.controller.decision import Decision, DecisionContext, make_uuid
-from yakt.controller.leader_election import first_leader
+from yakt.controller.leader_election import first_leader, is_avoided
 from yakt.controller.placement import UsableBrokers
 from yakt.controller.warnings import add_warning
 from yakt.ids import Uuid, format_uuid
-from yakt.image.demotion import is_demoted
 from yakt.image.lookups import find_topic
 from yakt.image.state import State
 from yakt.metadata import errors
@@ -165,11 +164,11 @@ def _new_partitions(
 ) -> list[Record]:
     """New partitions, numbered from `first`. All active replicas are in sync."""
     active, directory = brokers.active, brokers.directories
-    not_demoted = {one for one in {replicas[0] for replicas in placed} if not is_demoted(state, one)}
+    suitable = {one for one in {replicas[0] for replicas in placed} if not is_avoided(state, one)}
     records: list[Record] = []
     for number, replicas in enumerate(placed, first):
         isr = replicas if active.issuperset(replicas) else active_members(state, replicas)
-        leader = isr[0] if isr[0] in not_demoted else first_leader(state, isr)
+        leader = isr[0] if isr[0] in suitable else first_leader(state, isr)
         directories = tuple(map(directory.__getitem__, replicas))
         records.append(PartitionRecord(number, topic_id, replicas, isr, (), (), leader, 0, 0, directories))
     return records
