@@ -14,7 +14,8 @@ from yakt.image.access import AccessRules
 from yakt.line import grammar
 from yakt.line.declarations import COMMANDS
 from yakt.metadata.answers import Answer
-from yakt.metadata.request import Request
+from yakt.metadata.queries import ListTopics
+from yakt.metadata.request import Confirmation, Request
 from yakt.node.interface import Traffic
 
 LEADER, FOLLOWER = 1, 3
@@ -179,3 +180,20 @@ async def test_a_read_sees_what_an_earlier_write_without_records_has_seen(quorum
     _, _, written, shown = await follower.say("SUMMARY", pause, write, "TOPIC SHOW new")
     assert "ERR" not in written or "EXISTS" in written
     assert "UNKNOWN_TOPIC" not in shown
+
+
+async def test_concurrent_requests_share_one_group_whose_confirmation_counts_for_each(quorum):
+    client = quorum.clients[FOLLOWER]
+    submissions = client.service.submissions
+    confirmations = [Confirmation() for _ in range(3)]
+    answered = []
+    for confirmation in confirmations:
+        request = Request(ListTopics()).sharing(confirmation)
+        submissions.submit(SimpleNamespace(requests=[request], answer=answered.append))
+    reads, _ = submissions._turn_reads
+    assert len(reads.submissions) == 3
+    assert not any(confirmation.is_given for confirmation in confirmations)
+
+    await client.ask("SUMMARY")
+    assert len(answered) == 3
+    assert all(confirmation.is_given for confirmation in confirmations)

@@ -75,3 +75,24 @@ async def test_a_local_forecast_at_a_follower_is_confirmed(quorum):
 
 async def test_a_follower_catches_up_for_its_first_login(quorum):
     assert await quorum.clients[FOLLOWER].service.scram_challenge("unknown", 1)  # It raises if it has not caught up.
+
+
+async def test_ensure_has_the_time_to_replace_a_disk(quorum):
+    quorum.replace_disk(OTHER)
+    await quorum.clients[OTHER].ask("SUMMARY timeout=20000")
+    assert "changed=true" in await quorum.clients[LEADER].text(f"QUORUM ENSURE id={OTHER}")
+
+
+@pytest.mark.parametrize(
+    ("command", "farthest_s", "waits_s"),
+    [("ENSURE", 0, 5), ("ENSURE timeout=15000", 0, 15), ("ADD", 0.7, 5), ("ENSURE timeout=5000", 0.7, 5)],
+)
+async def test_a_near_majority_waits_for_a_new_node_as_usual(
+    nursery, autojump_clock, monkeypatch, command, farthest_s, waits_s
+):
+    quorum = await DistantQuorum.start(nursery, 0.001)
+    leader = quorum.clients[LEADER]
+    monkeypatch.setattr(leader.node.driver.core.quorum.distances, "to", lambda node: farthest_s * (node == OTHER))
+    began = trio.current_time()
+    assert "has never connected" in await leader.text(f"QUORUM {command} id=9")
+    assert waits_s - 1 < trio.current_time() - began < waits_s

@@ -50,7 +50,9 @@ class BlockingClient:
     Without `servers`, they are those of `$YAKT_SERVER`, else 127.0.0.1:7201 to 7203, as on the command line.
 
     `name` is kept with what this client writes; request ids are unique within it. `timeout` is in seconds, for one
-    request including its retries. Nothing is connected until something is asked. Raises ValueError for a wrong address,
+    request including its retries. The default is 10, and up to 20 while a node works on QUORUM REPLACE or ENSURE.
+
+    Nothing is connected until something is asked. Raises ValueError for a wrong address,
     for a file that cannot be used, or for a user without a password.
 
     `ca` is a file with the trusted CAs, and `cert` and `key` are the client's certificate and key for mTLS; with any of
@@ -66,7 +68,7 @@ class BlockingClient:
         servers: str | Sequence[Address] | None = None,
         *,
         name: str = "",
-        timeout: float = TIMEOUT_S,
+        timeout: float | None = None,
         ca: File = None,
         cert: File = None,
         key: File = None,
@@ -169,7 +171,9 @@ class BlockingClient:
             pause_s = min(pause_s * 2, PAUSE_MAX_S)
 
     def _ask(self, request: ClientRequest, timeout_s: float | None) -> Reply:
-        deadline = time.monotonic() + (self._timeout_s if timeout_s is None else timeout_s)
+        given_s = self._timeout_s if timeout_s is None else timeout_s
+        grace_s = request.grace_s if given_s is None else 0.0
+        deadline = time.monotonic() + (TIMEOUT_S if given_s is None else given_s)
         attempts = Attempts(request, self._routing)
         while (left_s := deadline - time.monotonic()) > 0:
             if self._is_closed.wait(min(attempts.pause_s, left_s)):
@@ -179,7 +183,7 @@ class BlockingClient:
                 continue
             attempts.sent(connection.address)
             try:
-                result = connection.ask(attempts.line, min(deadline, time.monotonic() + request.answer_s))
+                result = connection.ask(attempts.line, min(deadline + grace_s, time.monotonic() + request.answer_s))
             except OSError:
                 self._drop(connection)
                 if time.monotonic() < deadline:

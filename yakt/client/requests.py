@@ -37,6 +37,8 @@ class ClientRequest(msgspec.Struct, frozen=True):
     is_repeatable: bool
     answer_s: float
     """A node that stays silent for longer than this is considered hung."""
+    grace_s: float = 0.0
+    """How long the answer is awaited beyond a client's default timeout, so that a long write has a known outcome."""
 
 
 def command_request(
@@ -52,7 +54,9 @@ def command_request(
     if is_write and option_of(spec, "request") is not None and keys.get("request") is None:
         keys["request"] = make_id()
     is_for_leader = spec.kind == "write" and keys.get("forward") is None
-    return ClientRequest(format_command(spec, words, keys), is_write, is_for_leader, True, _answer_s(spec, keys))
+    grace_s = spec.works_ms / 1000 if is_write else 0.0
+    line = format_command(spec, words, keys)
+    return ClientRequest(line, is_write, is_for_leader, True, _answer_s(spec, keys), grace_s)
 
 
 def _answer_s(spec: CommandSpec, keys: Mapping[str, Argument]) -> float:

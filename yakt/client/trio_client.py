@@ -39,7 +39,7 @@ async def open_client(
     servers: str | Sequence[Address] | None = None,
     *,
     name: str = "",
-    timeout: float = TIMEOUT_S,
+    timeout: float | None = None,
     ca: File = None,
     cert: File = None,
     key: File = None,
@@ -51,7 +51,9 @@ async def open_client(
     Without `servers`, they are those of `$YAKT_SERVER`, else 127.0.0.1:7201 to 7203, as on the command line.
 
     `name` is kept with what this client writes; request ids are unique within it. `timeout` is in seconds, for one
-    request including its retries. Nothing is connected until something is asked. Raises ValueError for a wrong address,
+    request including its retries. The default is 10, and up to 20 while a node works on QUORUM REPLACE or ENSURE.
+
+    Nothing is connected until something is asked. Raises ValueError for a wrong address,
     a file that cannot be used or a user without a password, and RuntimeError outside of Trio.
 
     `ca` is a file with the trusted CAs, and `cert` and `key` are the client's certificate and key for mTLS; with any of
@@ -88,7 +90,7 @@ class Client:
         self,
         servers: Sequence[Address],
         name: str,
-        timeout: float,
+        timeout: float | None,
         nursery: trio.Nursery,
         tls: "ssl.SSLContext | None" = None,
         login: Login | None = None,
@@ -174,7 +176,9 @@ class Client:
 
     async def _ask(self, request: ClientRequest, timeout_s: float | None) -> Reply:
         attempts = Attempts(request, self._routing)
-        with trio.move_on_after(self._timeout_s if timeout_s is None else timeout_s):
+        given_s = self._timeout_s if timeout_s is None else timeout_s
+        grace_s = request.grace_s if given_s is None else 0.0
+        with trio.move_on_after(TIMEOUT_S if given_s is None else given_s) as limit:
             while True:
                 await trio.sleep(attempts.pause_s)
                 pipeline = await self._connect(attempts)
@@ -182,8 +186,10 @@ class Client:
                     continue
                 attempts.sent(pipeline.address)
                 result: Result | None = None
+                limit.deadline += grace_s
                 with trio.move_on_after(request.answer_s):
                     result = await pipeline.ask(attempts.line)
+                limit.deadline -= grace_s
                 if result is None:
                     self._leave(pipeline)
                     attempts.lost(pipeline.address)

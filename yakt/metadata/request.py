@@ -94,6 +94,9 @@ class Options(msgspec.Struct, frozen=True, gc=False):
 
 
 DEFAULT_OPTIONS = Options()
+ENSURE_EXTRA_MS = 9900
+"""What QUORUM ENSURE may add to the default timeout on long links. A node cannot tell the default from an equal
+`timeout=`, so the sum is not a round number that scripts would give."""
 
 
 class Request(msgspec.Struct, frozen=True, gc=False):
@@ -123,17 +126,18 @@ class Request(msgspec.Struct, frozen=True, gc=False):
         waits = PROPERTIES[type(self.command)].waits
         return waits is not None and waits(self.command)
 
-    @property
-    def may_idle(self) -> bool:
+    def may_idle(self, applied_end_offset: int) -> bool:
         """Whether the request may wait for as long as its sender likes, without any work being done for it."""
-        return self.options.min_offset is not None or self.is_asked_to_wait
+        awaited = self.options.min_offset
+        return (awaited is not None and awaited >= applied_end_offset) or self.is_asked_to_wait
 
     @property
     def is_slow(self) -> bool:
         """Whether the request may wait for something other than the log, so that earlier replies must not be held up
         by it.
         """
-        return PROPERTIES[type(self.command)].is_slow or self.options.at_offset is not None or self.may_idle
+        names_offset = self.options.at_offset is not None or self.options.min_offset is not None
+        return PROPERTIES[type(self.command)].is_slow or names_offset or self.is_asked_to_wait
 
     @property
     def expected_rows(self) -> int:

@@ -62,11 +62,19 @@ class LocalNode(ReplicaView):
 
     @property
     def link_delay_s(self) -> float:
-        quorum = self.driver.core.quorum
-        round_trip = quorum.distances.to_farthest_voter
+        return self._delay_s(self.driver.core.quorum.distances.to_farthest_voter)
+
+    @property
+    def majority_delay_s(self) -> float:
+        """Like `link_delay_s`, for a request that needs only the leader and the nearest majority."""
+        distances = self.driver.core.quorum.distances
+        to_leader = 0.0 if self.leader_id is None else distances.to(self.leader_id)
+        return self._delay_s(max(distances.to_majority, to_leader))
+
+    def _delay_s(self, round_trip: float) -> float:
         if round_trip <= LONG_LINK_S:
             return 0.0
-        return _TRIPS_OF_REQUEST * min(round_trip, quorum.timeouts.request)
+        return _TRIPS_OF_REQUEST * min(round_trip, self.driver.core.quorum.timeouts.request)
 
     def backlogs(self) -> list[budget.Backlog]:
         overdue_s = 0.0 if self.active is None else self.active.overdue_s(self.now())

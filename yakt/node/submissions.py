@@ -11,6 +11,7 @@ from functools import partial
 from typing import TypeAlias
 
 import attrs
+import msgspec
 
 from yakt import budget
 from yakt.errors import NotLeaderError, RefusedError
@@ -108,6 +109,17 @@ class Submissions:
         options = first.options
         if options.read != "fresh" or options.min_offset is not None or needs_task(first, self.oldest_in_memory):
             return False
+
+        if (shared := options.confirmation) is not None:
+            if shared.covers(self._present.end_offset):
+                # This group is not confirmed again, so no other request may join it.
+                deliver = partial(self.deliver, submission)
+                group = ReadGroup(submission.requests, self.deadline_of(options), self.serve, deliver)
+                self.view.submit_reads(group, options)
+                return True
+            # Each HTTP request has its own, which must not keep them apart. `_TurnReads.serve` marks them all as given.
+            options = msgspec.structs.replace(options, confirmation=None)
+
         if self._turn_reads is not None:
             reads, group = self._turn_reads
             if reads.options == options and group.state is RequestGroupState.QUEUED and self.view.may_join(group):
@@ -233,6 +245,8 @@ class _TurnReads:
         owner = self.owner
         image = owner.view.present.image
         for submission in self._take_submissions():
+            if (shared := submission.requests[0].options.confirmation) is not None:
+                shared.is_given = True
             if owner.must_wait(submission.requests):
                 owner.start_slow(submission.requests, partial(owner.deliver, submission))
             else:

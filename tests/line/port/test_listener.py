@@ -285,13 +285,15 @@ async def test_a_slow_reader_is_not_formatted_ahead_of_nor_read_from() -> None:
     assert all(line.startswith("- topic name=xxxx") for line in lines[:2500])
 
 
-async def test_a_large_request_that_had_to_wait_starts_without_further_input() -> None:
+@pytest.mark.parametrize("option", ["", " min=6"], ids=["first page", "later page"])
+async def test_a_large_request_that_had_to_wait_starts_without_further_input(option, monkeypatch) -> None:
+    monkeypatch.setattr(FakeService, "applied_end_offset", 7)
     service = FakeService(held=True, reply=lambda _: Answer({"count": 0}))
     async with serving(service, PATIENT) as server:
         typists = [await server.connect() for _ in range(2)]
         asked = service.asked_for
         for typist in typists:
-            await typist.type("TOPIC LIST limit=6000\n")
+            await typist.type(f"TOPIC LIST limit=6000{option}\n")
         await asked.wait()
         assert await server.say("PING\n") == "OK\n"
         assert len(service.seen) == 1

@@ -5,6 +5,7 @@ from yakt.line.nouns.common_arguments import ID
 from yakt.line.registry import CommandSpec, Example, Option
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.queries import EnsureVoter, ReplaceVoter, ShowFigures, ShowQuorum, TransferLeadership
+from yakt.metadata.request import ENSURE_EXTRA_MS
 
 _NODE = Option(key="id", type=ID, text="the id of the node", required=True)
 _DIRECTORY = Option(key="directory", type=UuidText(), text="the directory id of the node (default: its current one)")
@@ -120,7 +121,9 @@ QUORUM = (
             "The command runs QUORUM ADD, QUORUM REPLACE or QUORUM REMOVE as needed, and waits up to "
             "timeout= for the node. It is idempotent, so a script can repeat it.",
             "The command always acts on the current voters, so request= is not remembered.",
+            "By default it waits for 5 s, and for up to 14.9 s if the voters are far apart.",
         ),
+        works_ms=ENSURE_EXTRA_MS,
         examples=(Example(line="QUORUM ENSURE id=1", text="make node 1 a voter, unless it already is one"),),
     ),
 )

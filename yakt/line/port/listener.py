@@ -301,7 +301,7 @@ class _Listener:
         on purpose or for a leader.
         """
         connection = submission.owner
-        if submission.requests[0].may_idle:
+        if submission.requests[0].may_idle(self._service.applied_end_offset):
             self._give_rows_back(submission)
         elif submission.rows > LARGE:
             connection.rows_deadline = self._poller.now + self._limits.rows_time

@@ -35,7 +35,7 @@ async def add_voter(node: LocalNode, request: Request) -> Result:
         result = invite(node, request, result)
         is_early = isinstance(result, RefusedError) and result.code in _PASSING and not options.check
         # An attempt that runs into the timeout would replace the reason by an unknown outcome.
-        if not is_early or trio.current_time() + PAUSE_S + ANSWER_S + node.link_delay_s >= deadline:
+        if not is_early or trio.current_time() + PAUSE_S + ANSWER_S + node.majority_delay_s >= deadline:
             return result
         await trio.sleep(PAUSE_S)
 

@@ -11,15 +11,18 @@ from yakt.errors import RefusedError
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.queries import EnsureVoter
-from yakt.metadata.request import Options, Request
+from yakt.metadata.request import DEFAULT_OPTIONS, ENSURE_EXTRA_MS, Options, Request
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.voter_addition import ANSWER_S, PAUSE_S, add_voter
 from yakt.node.quorum.voter_replacement import may_pass, replace_voter
 
+_REQUESTS_OF_REPLACEMENT = 6
+"""The refused addition, three looks at the leader's replicas, and the two changes."""
+
 
 async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -> Result:
     """Retry until the wanted state is reached, the leader refuses permanently, or the timeout expires."""
-    deadline = trio.current_time() + request.options.timeout_ms / 1000
+    deadline = trio.current_time() + _timeout_s(node, request.options)
     # With a request id, a step would be answered as the first time, whatever has happened to the voter since.
     request = msgspec.structs.replace(request, origin=msgspec.structs.replace(request.origin, request=""))
     while True:
@@ -31,10 +34,18 @@ async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -
             driver = node.driver
             return Answer({"offset": driver.loader.end_offset, "voters": list(driver.core.voter_ids), "changed": False})
         may_come = result.code == "VOTER_NOT_READY" and not request.options.check
-        has_time = trio.current_time() + PAUSE_S + 2 * ANSWER_S + node.link_delay_s < deadline
+        has_time = trio.current_time() + PAUSE_S + 2 * ANSWER_S + node.majority_delay_s < deadline
         if not (may_come or may_pass(result)) or not has_time:
             return result
         await trio.sleep(PAUSE_S)
+
+
+def _timeout_s(node: LocalNode, options: Options) -> float:
+    """The default timeout allows for a replacement on long links. On short ones, that would only delay refusals."""
+    timeout_s = options.timeout_ms / 1000
+    if options.timeout_ms != DEFAULT_OPTIONS.timeout_ms + ENSURE_EXTRA_MS:
+        return timeout_s
+    return min(timeout_s, DEFAULT_OPTIONS.timeout_ms / 1000 + _REQUESTS_OF_REPLACEMENT * node.link_delay_s)
 
 
 async def _change(node: LocalNode, request: Request, wanted: EnsureVoter, deadline: float) -> Result:
