@@ -22,6 +22,7 @@ PARTS = {
     "suite": ("tests/kafka/suite/",),
     "failures": _real("best_replica crash_detection damaged_batch demotion failures replaced_disks tolerated_failures"),
     "faults": ("tests/faults/", "tests/controller/test_model.py", *_real("false_deliveries skipped_markers")),
+    "distance": ("tests/bench/distance/", "tests/bench/degraded/test_distant_brokers.py"),
     "degraded": ("tests/bench/",),
     "migrations": (
         "tests/ops/setup/",

@@ -18,6 +18,7 @@ import pytest
 import trio
 
 from tests.support.cluster import HANGS_S, ask, find_leader, leader_of, ok, real_cluster
+from tests.support.polling import until
 from tests.support.seeds import choose_seed
 from yakt import cli
 from yakt.client.replies import Reply
@@ -29,6 +30,16 @@ pytestmark = pytest.mark.processes
 
 KILL_ROUNDS = int(os.environ.get("YAKT_KILL_ROUNDS", "15" if "CI" in os.environ else "30"))
 WRITERS = 4
+
+
+async def test_the_leader_measures_the_round_trip_to_each_follower(tmp_path: Path) -> None:
+    async with real_cluster(tmp_path, 3) as cluster:
+
+        async def measured():
+            rows, _ = await ask(cluster.node(1), "QUORUM SHOW")
+            return [row.pairs["role"] for row in rows if "round_trip_ms" in row.pairs]
+
+        await until(measured, lambda roles: roles == ["follower", "follower"])
 
 
 # --- deaths that a majority survives

@@ -13,6 +13,7 @@ _PORT = 7000
 _LAST = b"last"
 
 
+@pytest.mark.before_release
 @pytest.mark.processes
 @pytest.mark.external
 def test_links_delay_limit_and_drop_packets_but_never_reorder_them():

@@ -15,6 +15,7 @@ from yakt.metadata.answers import Answer, Row
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.health import assess
 from yakt.node.quorum.leader_log import LeaderLog
+from yakt.raft.events import RoundTripMeasured
 
 
 def voter(node_id: int, silent_ms: int | None = 100, role: str | None = "follower", **more: object) -> Row:
@@ -191,3 +192,20 @@ async def test_a_leader_that_is_gone_is_not_shown_as_the_leader(quorum: Quorum) 
         shown = [row.pairs["id"] for row in answer.rows if row.pairs["role"] == "leader"]
         assert shown == ([] if leader is None else [leader])
     assert leader is None
+
+
+async def test_a_slow_link_is_shown_and_named_at_every_node_without_making_it_unready(quorum):
+    quorum.servers[1].node.driver.take(RoundTripMeasured(3, 0.9))
+    for node_id in quorum.servers:
+        health = (await ask(quorum, node_id, "HEALTH voter=true")).pairs
+        assert (health["ready"], health["codes"]) == (True, ["link_too_slow"])
+        assert (await ask(quorum, node_id, "QUORUM SHOW")).rows[2].pairs["round_trip_ms"] == 900
+
+
+@pytest.mark.parametrize(("round_trip", "seconds"), [(0.001, 1), (0.36, 3.16), (0.7, 4.5)])
+async def test_health_waits_longer_on_a_long_link_but_answers_within_its_timeout(quorum, round_trip, seconds):
+    quorum.servers[2].node.driver.take(RoundTripMeasured(1, round_trip))
+    quorum.cluster.cut = {(2, 1), (2, 3)}
+    began = trio.current_time()
+    assert not (await ask(quorum, 2, "HEALTH")).pairs["ready"]
+    assert trio.current_time() - began == pytest.approx(seconds, abs=0.2)
