@@ -84,7 +84,11 @@ def _check_failover(simulation: Simulation, limit: float) -> None:
     agree_on_order = len(voters) == 3 and not parameters.unmeasuring and _are_apart(simulation, leader, voters)
     if agree_on_order and operator.leaders[-1].epoch > epoch + 1:
         raise ViolationError(ONE_EPOCH, f"the successor of epoch {epoch} leads epoch {operator.leaders[-1].epoch}")
-    wait_for_commits(simulation, 1, limit, ELECTS, " after a failover")
+
+    def has_committed() -> bool:
+        return any(node.core is not None and node.core.can_activate for node in operator.leaders)
+
+    wait(simulation, limit, has_committed, ELECTS, "no commit of the successor")
 
 
 def _are_apart(simulation: Simulation, leader: SimulatedNode, voters: tuple[NodeId, ...]) -> bool:
