@@ -612,7 +612,9 @@ class Trust:
         self.note(Finding.JOINED)
         # If the leader's voters come from a Voters record, this node will replay that record in due course. Until
         # then, it needs the voters that the log starts with.
-        self.take_voters(effects, first.voters if first is not None and hello.has_logged_voters else hello.voters)
+        # So it does if the leader was still empty at its hello, which then only repeats a file that may be wrong.
+        names_static_voters = hello.lineage_id is not None and not hello.has_logged_voters
+        self.take_voters(effects, hello.voters if first is None or names_static_voters else first.voters)
         if hello.lineage_id is not None and not self.voters.is_in_log:
             self._take_disks_of_leader(effects, hello)
 
