@@ -246,7 +246,7 @@ def test_a_list_continues_at_its_page_after_a_lost_connection(script, capsys):
     server = script("- topic name=a\nOK count=1 offset=5 next=a\n", "- topic name=b\nOK count=1 offset=6\n")
     assert cli.main(["topic", "list"]) == 0
     assert capsys.readouterr().out == "- topic name=a\n- topic name=b\nOK count=2 offset=5\n"
-    assert server.heard == ["topic list", 'topic list after="a"']
+    assert server.heard == ["topic list", 'topic list after="a" min=4']
 
 
 def test_a_list_whose_server_is_lost_between_pages_is_a_failure(script, capsys, monkeypatch):
