@@ -810,7 +810,8 @@ MUTANTS = (
         name="M83-a-leader-waits-for-distant-voters-no-longer-than-for-near-ones",
         edits=(("yakt/raft/distances.py", "self.check_quorum * fetch / self.fetch", "self.check_quorum"),),
         checks=frozenset({"L17"}),
-        shape={**REGIONS, "nodes": 2, "spares": 0, "change_voters_every": None, "clock_skew": 0.1},
+        first=1,
+        shape={**REGIONS, "fetch_timeout": 0.3},  # The leader's default wait is longer than any of these round trips.
     ),
     Mutant(
         name="M84-nobody-withdraws-when-pre-votes-cross",
