@@ -25,6 +25,7 @@ from yakt.lab.broker.config import FIXED_SETTINGS, SETTINGS
 from yakt.line.common_options import PAGING, SHARED, keys_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.help import help_lines
+from yakt.line.registry import CommandSpec, Option
 from yakt.metadata.policies import TopicPolicy
 from yakt.net.address import Address
 
@@ -143,6 +144,8 @@ def configuration() -> str:
 
 # --- cli.md -----------------------------------------------------------------------------------------------------------
 
+Row = tuple[str, str]
+
 VARIABLES = {
     "YAKT_SERVER": f"The nodes that clients connect to, like `--server`. The default is `{DEFAULT_SERVERS}`.",
     "YAKT_USER": "The user that clients log in as, like `--user`.",
@@ -178,7 +181,23 @@ def _form(action: argparse.Action) -> str:
     return ", ".join(action.option_strings) + ("" if action.nargs == 0 else f" {value}")
 
 
-def _sections(parser: argparse.ArgumentParser, summary: str = "") -> Iterator[str]:
+def _common_options() -> list[Row]:
+    """The options that many subcommands have with the same meaning."""
+    rows = [(f"`{flag} {option.form}`", option.text) for flag, option in CONNECTION_OPTIONS.items()]
+    rows += [(f"`{flag}`", text) for flag, text in FORMAT_OPTIONS.items()]
+    roll = load_subcommand("roll", SUBCOMMANDS["roll"])[1]
+    return rows + [_row(roll._option_string_actions[flag]) for flag in ("--bootstrap-server", "--command-config")]
+
+
+def _arguments(actions: Sequence[argparse.Action], common: Sequence[Row]) -> Iterator[str]:
+    """A table of a command's own arguments, and the names of its common options."""
+    if rows := [_row(action) for action in actions if _row(action) not in common]:
+        yield _table(("argument", "meaning"), rows)
+    if flags := [f"`{action.option_strings[0]}`" for action in actions if _row(action) in common]:
+        yield f"[Common options](#options-of-the-commands-for-a-cluster): {', '.join(flags)}."
+
+
+def _sections(parser: argparse.ArgumentParser, common: Sequence[Row], summary: str = "") -> Iterator[str]:
     """The section of a command, and those of the commands below it."""
     below = [action for action in parser._actions if isinstance(action, argparse._SubParsersAction)]
     own = [one for one in parser._actions if one not in below and one.dest != "help" and one.help != argparse.SUPPRESS]
@@ -187,13 +206,17 @@ def _sections(parser: argparse.ArgumentParser, summary: str = "") -> Iterator[st
     yield " ".join((parser.description or _sentence(summary)).split())
     if own:
         yield f"`{words}{' [OPTION …]' if any(one.option_strings for one in own) else ''}`"
-        yield _table(("argument", "meaning"), [(f"`{_form(one)}`", _meaning(one)) for one in own])
+        yield from _arguments(own, common)
     if parser.epilog:
         yield f"```text\n{parser.epilog.strip()}\n```"
     for action in below:
         summaries = {one.dest: one.help or "" for one in action._choices_actions}
         for name, child in action.choices.items():
-            yield from _sections(child, summaries.get(name, ""))
+            yield from _sections(child, common, summaries.get(name, ""))
+
+
+def _row(action: argparse.Action) -> Row:
+    return f"`{_form(action)}`", _meaning(action)
 
 
 def _meaning(action: argparse.Action) -> str:
@@ -206,8 +229,7 @@ def cli() -> str:
     """The guide at the top of the page is written by hand, and stays as it is."""
     page = (Path(__file__).parents[2] / "docs" / "cli.md").read_text(encoding="utf-8")
     guide = page[: page.index("\n## Reference\n")]
-    options = [(f"`{flag} {option.form}`", option.text) for flag, option in CONNECTION_OPTIONS.items()]
-    options += [(f"`{flag}`", text) for flag, text in FORMAT_OPTIONS.items()]
+    options = _common_options()
     parts = (
         f"{guide}\n## Reference",
         MADE,
@@ -220,7 +242,9 @@ def cli() -> str:
         _table(("variable", "meaning"), [(f"`{name}`", text) for name, text in VARIABLES.items()]),
         "## Options of the commands for a cluster",
         _table(("option", "meaning"), options),
-        *(part for name, one in SUBCOMMANDS.items() for part in _sections(load_subcommand(name, one)[1])),
+        "Of these commands, only `check` and [some reads](whatif.md#ask-the-brokers-directly) take the last two.\n"
+        "Each subcommand below names the options of this table that it takes.",
+        *(part for name, one in SUBCOMMANDS.items() for part in _sections(load_subcommand(name, one)[1], options)),
     )
     return "\n\n".join(filter(None, parts)) + "\n"
 
@@ -249,26 +273,69 @@ def kafka_apis() -> str:
 
 # --- commands.md ------------------------------------------------------------------------------------------------------
 
+_KINDS = {"write": "write", "read": "read", "node": "node command"}
+_ENTITIES = COMMANDS.get("FETCH").rows
+_SUBJECTS = {
+    "connections": "HELLO AUTH PING HELP QUIT",
+    "ZooKeeper's probes": "RUOK SRVR STAT ISRO MNTR",
+    "health and risks": "STATUS HEALTH EXPLAIN SUMMARY WHATIF CHECK",
+    "the quorum": "QUORUM CONTROLLER",
+    "the metadata log": "LOG SNAPSHOT",
+    "brokers": "BROKER",
+    "topics": "TOPIC",
+    "partitions": "PARTITION",
+    "configs and features": "CONFIG FEATURE",
+    "producer ids": "PID PRODUCER",
+    "quotas": "QUOTA",
+    "users and permissions": "SCRAM ACL TOKEN",
+    "history": "HISTORY BLAME DIFF TIMELINE",
+    "following changes": "FETCH VIEW WATCH UNWATCH",
+}
+"""The rows of the index, each with the first words of its commands."""
+
+
+def _index() -> str:
+    subject_of = {word: subject for subject, words in _SUBJECTS.items() for word in words.split()}
+    links: dict[str, list[str]] = {subject: [] for subject in _SUBJECTS}
+    for spec in COMMANDS:
+        assert spec.words[0] in subject_of, f"add {spec.words[0]} to _SUBJECTS in tests/docs/reference.py"
+        links[subject_of[spec.words[0]]].append(f"[{spec.name}](#{'-'.join(spec.words).lower()})")
+    return _table(("subject", "commands"), ((subject, ", ".join(names)) for subject, names in links.items()))
+
+
+def _command(spec: CommandSpec, recurring: Sequence[Option]) -> str:
+    """HELP of a command, without what the page explains for all commands."""
+    explained = [key for key in keys_of(spec) if spec.option(key) is None or spec.option(key) in recurring]
+    prefixes = tuple(f"    {key}=" for key in explained)
+    text = "\n".join(line for line in help_lines(spec.words) if not line.startswith(prefixes))
+    text = text.replace("If logins are required, this command needs", "Permission:")
+    text = text.replace("".join(f"  - {row} …\n" for row in _ENTITIES), "  - ENTITY …\n")
+    section = f"### {spec.name}\n\n```text\n{text}\n```"
+
+    if not SHARED[spec.kind]:
+        return section
+    return f"{section}\n\n[Kind](#options-that-commands-share): {_KINDS[spec.kind]}{', list' if spec.paged else ''}."
+
 
 def commands() -> str:
     """HELP of each command, and the error codes. The options that commands share are explained once."""
-    kinds = {"write": "writes", "read": "reads", "node": "commands about a node"}
     shared = {option.key: option for options in (*SHARED.values(), PAGING) for option in options.values()}
-    takers = {key: ", ".join(kinds[kind] for kind in kinds if key in SHARED[kind]) or "lists" for key in shared}
-    sections = []
-    for spec in COMMANDS:
-        common = [key for key in keys_of(spec) if spec.option(key) is None]
-        lines = [line for line in help_lines(spec.words) if not line.startswith(tuple(f"    {key}=" for key in common))]
-        also = f"\n\nAlso takes {', '.join(f'`{key}=`' for key in common)}." if common else ""
-        sections.append(f"### {spec.name}\n\n```text\n" + "\n".join(lines) + f"\n```{also}")
+    takers = {key: ", ".join(_KINDS[kind] for kind in _KINDS if key in SHARED[kind]) or "list" for key in shared}
+    rows = [(f"`{key}={option.type.form}`", takers[key], option.text) for key, option in shared.items()]
+
+    recurring = [option for option in COMMANDS.get("PARTITION LIST").options if option.key in ("full", "min-isr")]
+    rows += [(f"`{option.key}={option.type.form}`", "where listed", option.text) for option in recurring]
     return _page(
         "Commands and error codes",
-        "Every line protocol command, as `HELP` describes it. [lines.md](lines.md) explains the syntax.",
-        _table(("command", ""), ((f"[{s.name}](#{'-'.join(s.words).lower()})", s.text) for s in COMMANDS)),
+        "Every line protocol command, as `HELP` describes it. [lines.md](lines.md) explains the syntax.\n"
+        "A command needs its [permission](security.md#permissions) only if logins are required.",
+        _index(),
         "## Options that commands share",
-        _table(("option", "of", ""), ((f"`{k}={o.type.form}`", takers[k], o.text) for k, o in shared.items())),
+        "A command also takes the options of its kind, unless it has its own option of the same name.",
+        _table(("option", "kind of command", "meaning"), rows),
         "## Commands",
-        *sections,
+        f"In a reply, `ENTITY` stands for any of these rows: {', '.join(f'`{row}`' for row in _ENTITIES)}.",
+        *(_command(spec, recurring) for spec in COMMANDS),
         "## Error codes",
         "A refusal has the same code in an `ERR` line and over HTTP. Its `retry=` says whether the same request may\n"
         "succeed later, and its `applied=` whether something may have been written.",
