@@ -10,6 +10,8 @@ import attrs
 KNOWN = Path(__file__).with_name("known")
 _ADDRESS_PARTS = {"config", "socketServer"}
 """A test reads these parts of a controller only to find its id and port, which are the node's."""
+_READS_GLOBAL_METRICS = "[method:testKRaftControllerMetrics("
+"""This test finds the observer's metrics in the registry of the whole JVM, which the adapter does not see."""
 
 
 class Verdict(StrEnum):
@@ -68,6 +70,6 @@ def judge(result, listed):
     # A pass says something about YAKt only if the test's cluster ran on it.
     if not (result.nodes and result.brokers):
         return Verdict.UNPROVEN
-    if set(result.inspected) - _ADDRESS_PARTS:
+    if set(result.inspected) - _ADDRESS_PARTS or _READS_GLOBAL_METRICS in result.id:
         return Verdict.OBSERVED
     return Verdict.PASSED

@@ -5,6 +5,7 @@ import java.util.Set;
 import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import org.apache.kafka.common.metadata.RegisterBrokerRecord;
 
 /** What happened during one test. results.py describes the fields, and verdicts.py judges them. */
@@ -33,15 +34,19 @@ public class Evidence {
 
     /** Records a failure with the test's line, and with its root cause. */
     void add(Throwable failure) {
-        String place = Arrays.stream(failure.getStackTrace())
-            .filter(frame -> isTestClass(frame.getClassName()))
-            .map(frame -> "line " + frame.getLineNumber() + ": ")
-            .findFirst().orElse("");
         Throwable root = failure;
         while (root.getCause() != null) root = root.getCause();
 
         String text = describe(root);
         if (root != failure && failure instanceof AssertionError) text = describe(failure) + ", from " + text;
+
+        // Such a text says nothing, and its line may be in a method that checks many things. So its caller is named too.
+        int depth = text.equals("expected: <true> but was: <false>") ? 2 : 1;
+        String place = Arrays.stream(failure.getStackTrace())
+            .filter(frame -> isTestClass(frame.getClassName()))
+            .limit(depth)
+            .map(frame -> "line " + frame.getLineNumber() + ": ")
+            .collect(Collectors.joining());
         failures.add(place + text.replaceAll("\\s+", " ").strip());
     }
 

@@ -74,6 +74,10 @@ class Node {
     private void log(String line) {
         lastLine = line;
         Runner.LOG.println("yakt " + id + ": " + line);
+        // A node survives a bug in the handling of one request, and the client's retry could hide that bug.
+        if (line.contains("Traceback (most recent call last)")) {
+            Evidence.current.failures.add("node " + id + " has logged a traceback");
+        }
     }
 
     private static BufferedReader reader(Socket socket) throws IOException {
