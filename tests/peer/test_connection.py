@@ -406,6 +406,26 @@ async def test_a_connection_reset_is_the_reason_given() -> None:
             assert "cannot send" in await answerer.connection.run()
 
 
+async def test_a_late_answer_does_not_count_for_the_next_ping(autojump_clock):
+    here, there = trio.testing.memory_stream_pair()
+    measured, pings = [], []
+    asker = side(there, dialled=True, round_trip_measured=lambda _, seconds: measured.append(seconds))
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(asker.connection.run)
+        while len(pings) < 2:
+            if correlation := codec.decode((await here.receive_some())[4:], 1).correlation:
+                pings.append(correlation)
+            else:  # The peer is not silent, but its answers to the measuring pings wait.
+                await trio.sleep(0.001)
+                await here.send_all(frame(PeerApi.PING, PingResponse(), 0))
+        for correlation in pings:
+            await trio.sleep(0.5)
+            await here.send_all(frame(PeerApi.PING, PingResponse(), correlation))
+        await trio.testing.wait_all_tasks_blocked()
+        nursery.cancel_scope.cancel()
+    assert measured == pytest.approx([1.0])
+
+
 async def test_round_trips_are_measured_once_a_second_even_after_a_dropped_answer(autojump_clock):
     here, there = trio.testing.memory_stream_pair()
     measured, sent_at = [], []

@@ -26,8 +26,8 @@ UNANSWERED_MAX = 65536
 """How many requests of one peer may wait for their responses; beyond that, the oldest is never answered."""
 PROBE_CORRELATION = 1
 """The correlation id of the Ping that `probe` sends. A Ping after a silence has the id 0."""
-MEASURING_CORRELATION = 2
-"""The correlation id of the Pings that measure the round trip. Only one of them is in flight at a time."""
+MEASURING_CORRELATIONS = range(2, 100)
+"""The Pings that measure the round trip take these ids in turn, so that a late answer is not taken for a quick one."""
 
 
 @attrs.frozen(kw_only=True)
@@ -83,6 +83,7 @@ class PeerConnection:
         self._turn_ended = turn_ended
         self._bytes_arrived = bytes_arrived
         self._round_trip_measured = round_trip_measured
+        self._awaited_ping: int | None = None
         self._ping_answered = trio.Event()
         self._outbox = Outbox(limits.outbox_bytes_max, direct_write(stream))
         self._outbox_filled = trio.Event()
@@ -188,7 +189,7 @@ class PeerConnection:
             elif frame.correlation == PROBE_CORRELATION and self._on_probe_answered is not None:
                 on_answer, self._on_probe_answered = self._on_probe_answered, None
                 on_answer()
-            elif frame.correlation == MEASURING_CORRELATION:
+            elif frame.correlation == self._awaited_ping:
                 self._ping_answered.set()
             return  # the time at which a response came is noted already
         if codec.is_request(message) is self.dialled:
@@ -231,10 +232,11 @@ class PeerConnection:
     async def _measure(self) -> None:
         if self._round_trip_measured is None:
             return
-        for number in itertools.count(1):
+        for number, correlation in enumerate(itertools.cycle(MEASURING_CORRELATIONS), 1):
             sent_at = trio.current_time()
+            self._awaited_ping = correlation
             self._ping_answered = trio.Event()
-            if self.send_request(PingRequest(), MEASURING_CORRELATION):
+            if self.send_request(PingRequest(), correlation):
                 # A peer whose queue is full drops its answer. That must not end the measurements for good.
                 with trio.move_on_after(self._limits.silence_timeout_s):
                     await self._ping_answered.wait()
