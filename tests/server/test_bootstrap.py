@@ -19,9 +19,11 @@ from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.logfiles.state import load_image
 from yakt.metadata import codec
+from yakt.metadata.commands import SetScramCredential
 from yakt.metadata.features import METADATA_VERSION
 from yakt.metadata.kafka_releases import parse_release
 from yakt.metadata.records import FeatureLevelRecord, UserScramCredentialRecord
+from yakt.metadata.request import THIS_NODE, Request
 from yakt.metadata.scram import is_password
 from yakt.server.bootstrap import first_records, read_bootstrap, report_unused
 from yakt.wire.snapshot import SnapshotEncoder
@@ -68,13 +70,24 @@ def test_formatted_users_do_not_lock_the_first_user_out(tmp_path):
     (tmp_path / "bootstrap.checkpoint").write_bytes(checkpoint(LEVEL, ANN))
     access = f'[access]\nfirst_password_file = "{tmp_path}/password"\nfirst_user = '
     with capture_logs() as lines:
-        assert first_records(config_for(tmp_path, f'{access}"admin"')) == [LEVEL, ANN]
-    assert lines[-1]["event"].startswith("first_user gets no password")
+        assert first_records(config_for(tmp_path, f'{access}"admin"')) == [LEVEL]
+    assert lines[-1]["event"].startswith("the formatted users are left out")
 
     (tmp_path / "password").write_text("secret\n")
     *_, admin = first_records(config_for(tmp_path, f'{access}"admin"'))
     assert (admin.name, is_password("secret", admin)) == ("admin", True)
     assert first_records(config_for(tmp_path, f'{access}"ann"')) == [LEVEL, ANN]
+
+
+@pytest.mark.parametrize(("first_user", "warned"), [("admin", ["admin"]), ("ann", [])])
+async def test_a_node_says_if_the_first_leader_left_out_its_first_user(autojump_clock, tmp_path, first_user, warned):
+    (tmp_path / "bootstrap.checkpoint").write_bytes(checkpoint(LEVEL, ANN))
+    config = config_for(tmp_path, f'[access]\nfirst_password_file = "password"\nfirst_user = "{first_user}"')
+    async with running_server() as server:
+        await server.service.submit(Request(SetScramCredential("ann", 1, "secret", 4096), THIS_NODE))
+        with capture_logs() as lines:
+            await report_unused(config, server.service, is_first_start=True)
+    assert [line["user"] for line in lines] == warned
 
 
 @pytest.mark.parametrize(

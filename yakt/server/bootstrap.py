@@ -12,6 +12,7 @@ import trio
 from yakt.config.settings import Config
 from yakt.controller.bootstrap import Bootstrap, format_levels, plan_bootstrap
 from yakt.errors import RefusedError, StorageError
+from yakt.image.lookups import scram_credentials
 from yakt.image.unsupported_features import feature_levels
 from yakt.logfiles.formatted import read_formatted
 from yakt.logger import logger
@@ -53,7 +54,12 @@ def first_records(config: Config) -> list[Record]:
         try:
             records.append(first_credential(access.first_user, access.first_password_file))
         except ValueError as exc:
-            logger.warning("first_user gets no password; only the formatted users have one", reason=str(exc))
+            logger.warning(
+                "the formatted users are left out, so that first_user can still get a password. Then add them with "
+                "yakt scram set",
+                reason=str(exc),
+            )
+            return attrs.evolve(bootstrap, credentials=[]).records
     return records
 
 
@@ -83,6 +89,15 @@ async def report_unused(config: Config, service: NodeService, *, is_first_start:
             "the cluster lacks users of the formatted directory, which counts only at the first leader of a new "
             "cluster. To add them, use yakt scram set",
             missing=sorted(missing_users),
+        )
+
+    first_user = config.access.first_user
+    has_formatted_users = bool(wanted.credentials) and not missing_users
+    if first_user and has_formatted_users and not scram_credentials(service.image, first_user):
+        logger.warning(
+            "first_user gets no password, because the cluster already has the formatted users. If no administrator "
+            'can log in, see "The administrator\'s password is lost" in docs/troubleshooting.md',
+            user=first_user,
         )
 
 
