@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from tests.faults.availability import seconds_without_writes
 from tests.faults.avoidable import avoidable_seconds
 from tests.faults.history import ACKS_1, TOPIC, History
+from tests.faults.report import verdict
 from tests.faults.safety import lost
 
 _MEASURES = {
@@ -71,6 +72,9 @@ def format_comparison(pairs: Sequence[Pair]) -> str:
         columns.append([f"{title}: YAKt", *_with_sum(ours)])
         columns.append(["Kafka", *_with_sum(theirs)])
         columns.append(["ratio", *_ratios(ours, theirs)])
+
+    columns.append(["verdict: YAKt", *(verdict(pair.yakt) for pair in pairs), ""])
+    columns.append(["Kafka", *(verdict(pair.kafka) for pair in pairs), ""])
 
     header, *rows = (f"| {' | '.join(cells)} |" for cells in zip(*columns, strict=True))
     return "\n".join([header, "|---" * len(columns) + "|", *rows])

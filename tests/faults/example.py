@@ -62,7 +62,7 @@ def events(steps):
 
 def with_skipped_marker(number, next_marker):
     """Partition 0 has this transaction's record at 10 s, no leader from 11 s, and the next record at 20 s."""
-    history = example(seconds=2)
+    history = example("10 5 kill 11", seconds=2)
     history.metadata.partitions["ledger:0"] = [IN_SYNC, replace(IN_SYNC, since=11, leader=-1)]
     history.skips = [(12, 0)]
     history.ledger_logs = {0: [LedgerEntry(10, number), LedgerEntry(20, "9"), LedgerEntry(21, next_marker)]}

@@ -9,12 +9,15 @@ LogAppendTime.
 """
 
 import itertools
+import math
 import re
 import struct
 from collections.abc import Iterator
 from datetime import datetime
 
+from tests.faults.availability import RECOVERY_S, Span, faults_of
 from tests.faults.history import ABORT, COMMIT, LEDGER, History, LedgerEntry
+from tests.faults.schedule import BROKERS, CONTROLLERS
 from yakt.lab.broker.records import read_records
 
 AFFECTED = ("4.3.1", "4.4.0")
@@ -69,13 +72,25 @@ def unmarked_records(history: History) -> set[tuple[int, str]]:
 
 
 def _was_skipped(history: History, partition: int, start: float, end: float) -> bool:
-    """Whether a coordinator skipped a marker in this time, and for the known reason.
-
-    A coordinator's metadata can be old, so the partition may have got a leader again by then.
-    """
-    states = history.metadata.partitions[f"{LEDGER}:{partition}"]
+    """Whether a coordinator skipped a marker in this time, and for the known reason."""
     skips = [at for at, skipped in history.skips if skipped == partition and start <= at <= end]
-    return any(state.leader == _NO_LEADER and state.since <= at for at in skips for state in states)
+    for at, (since, until) in itertools.product(skips, _offline_spans(history, partition)):
+        # The partition may have a leader again, but a fault can have kept that from the coordinator.
+        faults = faults_of(history, (*CONTROLLERS, *BROKERS), (until, until + RECOVERY_S))
+        known_at = max([until, *(fault.end for fault in faults)]) + RECOVERY_S
+        if since <= at <= known_at:
+            return True
+    return False
+
+
+def _offline_spans(history: History, partition: int) -> Iterator[Span]:
+    """The times without a leader that follow a step at the last leader. The controller has to answer for any other."""
+    states = history.metadata.partitions[f"{LEDGER}:{partition}"]
+    changes = [next(alike) for _, alike in itertools.groupby(states, key=lambda state: state.leader)]
+    for before, state in itertools.pairwise(changes):
+        recent = [event for event in history.events if event.overlaps(state.since - RECOVERY_S, state.since)]
+        if state.leader == _NO_LEADER and any(before.leader in (event.server, *event.peers) for event in recent):
+            yield state.since, next((later.since for later in changes if later.since > state.since), math.inf)
 
 
 def _consumers_followed(history: History, record: tuple[int, str], marker: str | None) -> bool:

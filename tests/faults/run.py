@@ -30,6 +30,8 @@ from yakt.lab.dev import processes
 
 HEALING_S = 150
 _POLL_S = 0.5
+_PROPAGATION_S = 1.0
+"""The time in which healthy brokers learn of an election."""
 HISTORY_FILE = "history.json"
 
 
@@ -113,13 +115,16 @@ async def _heal(cluster: Cluster, clients: Clients, history: History) -> None:
             await trio.to_thread.run_sync(clients.elect_preferred_leaders)
         return left or await _health_reasons(cluster, history)
 
-    async def left_to_finish() -> list[str]:
-        return clients.stuck_since(history.end)
+    async def stuck_since(moment: float) -> list[str]:
+        return clients.stuck_since(moment)
 
     left = await _wait_until_empty(left_to_heal)
+
+    # The last elections can stall writes and lose records too. That must count, whenever a controller holds them.
+    left = left or await _wait_until_empty(partial(stuck_since, time.time() + _PROPAGATION_S))
     history.end = time.time()
     history.answers = copy.deepcopy(clients.answers)
-    left = left or await _wait_until_empty(left_to_finish)
+    left = left or await _wait_until_empty(partial(stuck_since, history.end))
     history.consumed = set(clients.consumed)
     history.metadata = cluster.metadata()
     history.problems += [f"{HEALING_S} s after the last fault: {one}" for one in left]

@@ -63,10 +63,10 @@ def test_the_comparison_of_several_batches_has_each_pair_the_sums_and_the_ranges
     status, lines = main(f"--report {tmp_path} {next(tmp_path.iterdir())}")
     assert status == 0
     assert lines[-4:] == [
-        "| seed 1 | 10 | 40 | 0.25 | 5 | 40 | 0.12 | 1 | 0 | inf |",
-        "| seed 2 | 10 | 5 | 2.00 | 5 | 5 | 1.00 | 1 | 0 | inf |",
-        "| seed 1 | 0 | 0 |  | 0 | 0 |  | 0 | 0 |  |",
-        "| sum | 20 | 45 | 0.44 (0.25 to 2.00) | 10 | 45 | 0.22 (0.12 to 1.00) | 2 | 0 | inf (inf to inf) |",
+        "| seed 1 | 10 | 40 | 0.25 | 5 | 40 | 0.12 | 1 | 0 | inf | PASSED | PASSED |",
+        "| seed 2 | 10 | 5 | 2.00 | 5 | 5 | 1.00 | 1 | 0 | inf | PASSED | PASSED |",
+        "| seed 1 | 0 | 0 |  | 0 | 0 |  | 0 | 0 |  | PASSED | PASSED |",
+        "| sum | 20 | 45 | 0.44 (0.25 to 2.00) | 10 | 45 | 0.22 (0.12 to 1.00) | 2 | 0 | inf (inf to inf) |  |  |",
     ]
 
 

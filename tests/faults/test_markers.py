@@ -29,6 +29,13 @@ def reverse_marker(history):
     history.ledger_logs[0].append(replace(marker, value=ABORT if marker.value == COMMIT else COMMIT))
 
 
+def move_outage_back(history):
+    led, offline = history.metadata.partitions["ledger:0"]
+    states = {-100: led, -90: offline, -80: led}
+    history.metadata.partitions["ledger:0"] = [replace(state, since=at) for at, state in states.items()]
+    history.events = [replace(event, start=-91, end=-80) for event in history.events]
+
+
 DOUBTS = {
     "the brokers lack the bug": lambda it: setattr(it, "options", replace(it.options, brokers="4.1.1")),
     "no broker logged a skip": lambda it: it.skips.clear(),
@@ -36,6 +43,8 @@ DOUBTS = {
     "a later transaction": lambda it: setattr(it, "skips", [(20.5, 0)]),
     "an earlier transaction": lambda it: it.ledger_logs[0].insert(0, replace(it.ledger_logs[0].pop(0), at=13)),
     "there always was a leader": lambda it: it.metadata.partitions["ledger:0"].pop(),
+    "the controller removed a healthy leader": lambda it: it.events.clear(),
+    "the partition was offline only long before": move_outage_back,
     "the record is not in the log": lambda it: it.ledger_logs[0].pop(0),
     "no marker follows": lambda it: it.ledger_logs[0].pop(),
     "the next marker says otherwise": reverse_marker,
