@@ -27,7 +27,9 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert all(
         f"  {name} " in said and command.summary in " ".join(said.split()) for name, command in cli.SUBCOMMANDS.items()
     )
-    assert max(map(len, said.splitlines())) <= 80
+    *text, manual = said.splitlines()
+    assert max(map(len, text)) <= 80
+    assert Path(manual.strip()).samefile(ROOT / "docs")
     assert {spec.words[0].lower() for spec in COMMANDS if len(spec.words) > 1} <= set(re.findall("[a-z]+", said))
     first_group = said.partition("Query a running cluster:\n")[2].partition("\n\n")[0]
     assert re.findall(r"(?m)^  (\S+)", first_group)[:3] == ["health", "explain", "whatif"]

@@ -100,6 +100,12 @@ def test_yakt_init_has_the_systemd_unit(installed: Path, tmp_path: Path) -> None
     assert (tmp_path / "cluster/n1/yakt.service").read_text() == (ROOT / "tools/yakt.service").read_text()
 
 
+def test_the_help_leads_to_every_page_of_the_manual(installed: Path, tmp_path: Path) -> None:
+    manual = Path(run(installed / "yakt", "--help", cwd=tmp_path).splitlines()[-1].strip())
+    assert manual.is_relative_to(installed.parent)
+    assert sorted(os.listdir(manual)) == sorted(os.listdir(ROOT / "docs"))
+
+
 def test_yakt_dev_has_its_page(installed: Path, tmp_path: Path) -> None:
     with running(installed / "yakt", "dev", "--base-port=0", cwd=tmp_path, until="http://") as output:
         url = next(word for word in output.split() if word.startswith("http://"))
@@ -129,7 +135,7 @@ def test_completion(installed: Path, tmp_path: Path, shell: str) -> None:
 def test_a_git_url_gives_the_same_files(installed: Path, tmp_path: Path) -> None:
     if not (ROOT / ".git").exists():
         pytest.skip("this checkout is not a git repository")
-    if run("git", "status", "--porcelain", "yakt", cwd=ROOT):
+    if run("git", "status", "--porcelain", "yakt", "docs", cwd=ROOT):
         pytest.skip("this checkout has changes that a clone would lack")
     run("git", "clone", "--quiet", ROOT, "clone", cwd=tmp_path)
     run(installed / "pip", "wheel", "--no-deps", f"git+file://{tmp_path}/clone", cwd=tmp_path)

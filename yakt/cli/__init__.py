@@ -318,8 +318,17 @@ def _overview() -> str:
         "--json prints JSON. --raw or YAKT_RAW=1 prints the lines of the protocol, as a pipe gets them.",
         "",
         "yakt COMMAND --help explains a command; yakt --version prints the release.",
+        "Messages name pages of the manual, such as docs/security.md. They are in",
     ]
-    return "".join(f"{wrap_line(line, _HELP_WIDTH)}\n" for line in lines)
+    # The path is not wrapped, so that it can be pasted.
+    return "".join(f"{wrap_line(line, _HELP_WIDTH)}\n" for line in lines) + f"  {_manual_directory()}\n"
+
+
+def _manual_directory() -> str:
+    """A wheel has the manual inside the package, and a checkout has it beside the package."""
+    package = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
+    installed = os.path.join(package, "docs")
+    return installed if os.path.isdir(installed) else os.path.join(os.path.dirname(package), "docs")
 
 
 def _sentence(summary: str) -> str:
