@@ -49,6 +49,8 @@ class Setup:
     follower. The broker answers them in order, so the request for the new leaders waits behind all of them.
     """
     releases: Sequence[str] = SHARED
+    release_version: str = ""
+    """The release whose features YAKt starts with. By default, both sides have those of 3.9."""
     controller_settings: Mapping[str, object] = attrs.Factory(dict)
     """Further keys of YAKt's `[controller]` table."""
     broker_properties: Mapping[str, str] = attrs.Factory(dict)
@@ -181,7 +183,8 @@ def _configured(config: Config, setup: Setup, host: str) -> Config:
     settings = {"broker_session_timeout_ms": setup.session_ms, "auto_leader_rebalance": False}
     controller = attrs.evolve(config.controller, **settings | setup.controller_settings)
     address = config.kafka.listen._replace(host=host)
-    return attrs.evolve(config, http=None, kafka=Listener(address, address), controller=controller)
+    cluster = attrs.evolve(config.cluster, release_version=setup.release_version)
+    return attrs.evolve(config, cluster=cluster, http=None, kafka=Listener(address, address), controller=controller)
 
 
 def _properties(setup: Setup) -> dict[str, str]:

@@ -16,7 +16,7 @@ from pathlib import Path
 import attrs
 
 from tests.bench.crashes.cluster import say
-from tests.bench.degraded.cluster import KAFKA, YAKT, with_short_timeouts
+from tests.bench.degraded.cluster import KAFKA, RECOMMENDED, YAKT, with_short_timeouts
 from tests.bench.degraded.faults import Fault
 from tests.bench.degraded.figures import HEADER
 from tests.bench.degraded.measuring import measure
@@ -30,6 +30,7 @@ ROWS = {
     "kafka-short": with_short_timeouts(KAFKA),
     "yakt": YAKT,
     "yakt-short": with_short_timeouts(YAKT),
+    "recommended": RECOMMENDED,
 }
 FAULTS = {fault.name.lower().replace("_", "-"): fault for fault in Fault}
 
@@ -45,7 +46,7 @@ def parse_arguments() -> argparse.Namespace:
         "--limit-s", type=float, default=100, help="heal a fault after this time, below 150 (default: 100)"
     )
     parser.add_argument(
-        "--signs", nargs="*", choices=ALL_SIGNS, default=ALL_SIGNS, help="YAKt demotes on these (default: all)"
+        "--signs", nargs="*", choices=ALL_SIGNS, help="YAKt demotes on these (default: all, or the recommended ones)"
     )
     parser.add_argument(
         "--kill-controller", type=float, metavar="S", help="kill YAKt's active controller S seconds into each fault"
@@ -69,7 +70,10 @@ def main() -> int:
     print(HEADER, flush=True)
     for name in arguments.rows:
         directory = Path(tempfile.mkdtemp(prefix=f"yakt-degraded-{name}-", dir=arguments.data))
-        setup = attrs.evolve(ROWS[name], controller_settings={"demote_brokers_on": tuple(arguments.signs)})
+        setup = ROWS[name]
+        if arguments.signs is not None:
+            settings = {**setup.controller_settings, "demote_brokers_on": tuple(arguments.signs)}
+            setup = attrs.evolve(setup, controller_settings=settings)
         if not run_isolated(
             measure, directory, setup, faults, arguments.rounds, arguments.limit_s, arguments.kill_controller
         ):

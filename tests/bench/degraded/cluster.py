@@ -41,6 +41,16 @@ def with_short_timeouts(setup: Setup) -> Setup:
     )
 
 
+RECOMMENDED = attrs.evolve(
+    with_short_timeouts(YAKT),
+    title="YAKt, recommended",
+    releases=[NEWEST] * 3,
+    release_version=NEWEST.rpartition(".")[0],
+    controller_settings=recommended.values_of(recommended.controller_settings()),
+)
+"""The signs, timeouts and features of `yakt init`, without TLS."""
+
+
 @attrs.frozen
 class Audit:
     """How many records were acknowledged since the cluster started, and how many of them cannot be read."""
