@@ -53,10 +53,10 @@ CRASH_DETECTION = Setting(
 DEMOTION = Setting(
     "demote_brokers_on",
     (Sign.STALLED.value, Sign.UNREACHABLE.value),
-    "A broker that hangs or cannot be reached loses its leaderships.",
+    "A broker whose metadata disk hangs, or whose port cannot be reached, loses its leaderships.",
 )
 DEMOTION_COST = (
-    "Hung brokers are demoted automatically (off: demote_brokers_on=[] in node.toml). "
+    "Degraded brokers are demoted, unless you set demote_brokers_on=[] in node.toml. "
     "That risks acks=1 records, and acks=all ones if the last ISR member loses data."
 )
 
