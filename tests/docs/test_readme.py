@@ -23,13 +23,14 @@ def table_with(heading, page=PERFORMANCE):
 
 
 def test_the_figures_follow_from_the_tables_of_the_manual():
-    detecting, _, on_kafka, _ = table_with("Java producer | librdkafka")
+    detecting, by_default, on_kafka, _ = table_with("Java producer | librdkafka")
     delays = {brokers: figures for brokers, *figures in table_with("brokers | YAKt's delay")}
     writes = {(row[0], row[1]): row[4:] for row in table_with("YAKt's writes/s | Kafka's writes/s")}
     _, _, _, _, failover, _ = table_with("1,000,000 partitions, seconds to")
     assert [row[1:] for row in table_with("YAKt | Kafka", README)] == [
         [detecting[1], on_kafka[1]],
         [detecting[2], on_kafka[2]],
+        [by_default[2], on_kafka[2]],
         delays[200],
         writes[30, 1],
         writes[30, 64],
