@@ -107,6 +107,7 @@ async def test_the_last_writes_with_acks_all_before_a_follower_failed_cancel_no_
     later(nursery, 2, fail_follower)
     run = await apply_for(200, kafka, path)
     assert (kafka.replicas("logs"), run.of("skipped")) == ([[2, 4]], [])
+    assert "may delete up to 1000 uncommitted records" in str(run.of("warning"))
 
 
 async def test_a_restarted_leader_that_withholds_its_high_watermark_is_not_removed(kafka, path):
@@ -117,3 +118,69 @@ async def test_a_restarted_leader_that_withholds_its_high_watermark_is_not_remov
     run = await apply_for(60, kafka, path)
     assert kafka.started == []
     assert "that are not committed" in run.reasons("waiting")[LOGS]
+
+
+@pytest.mark.parametrize(("was", "backlog"), [([1], 300_000), ([1], 1), ([1, 3], 300_000)])
+async def test_records_that_were_written_while_apply_was_interrupted_cancel_the_move(kafka, path, was, backlog):
+    kafka.create("logs", was, size=20_000)
+    kafka.configure(Resource.topic("logs"), {"min.insync.replicas": "2"})
+    kafka.plan(path, {LOGS: [2, 4][: len(was)]})
+    await apply_for(2, kafka, path)
+    kafka.kill(3)
+    await trio.sleep(2)
+    tail = kafka.tails[LOGS] = Tail(2, backlog=backlog)
+    run = await apply_for(200, kafka, path)
+    assert (run.status, kafka.replicas("logs"), tail.lost) == (5, [was], 0)
+    assert "it would delete the records" in run.reasons("skipped")[LOGS]
+
+
+@pytest.mark.parametrize(
+    ("code", "lasts_s", "warning"),
+    [
+        (ErrorCode.REQUEST_TIMED_OUT, 3, "will be under min ISR"),
+        (ErrorCode.REQUEST_TIMED_OUT, 1000, "cannot be read"),
+        (ErrorCode.TOPIC_AUTHORIZATION_FAILED, 3, "cannot be read"),
+    ],
+)
+@pytest.mark.parametrize("write_rate", [0, 100])
+async def test_a_min_isr_that_cannot_be_read_is_not_taken_for_1(
+    kafka, path, nursery, code, lasts_s, warning, write_rate
+):
+    describe_configs = kafka.describe_configs
+
+    async def failing(resources, keys):
+        found = await describe_configs(resources, keys)
+        fails = "min.insync.replicas" in keys and trio.current_time() < lasts_s
+        return dict.fromkeys(found, Failure(code)) if fails else found
+
+    kafka.describe_configs = failing
+    kafka.create("logs", [1], size=40_000)
+    kafka.configure(Resource.topic("logs"), {"min.insync.replicas": "2"})
+    kafka.plan(path, {LOGS: [2]})
+    later(nursery, 15, lambda: kafka.tails.update({LOGS: Tail(2, write_rate=write_rate)}))
+    run = await apply_for(200, kafka, path)
+    assert [warning in row["msg"] for row in run.of("warning")] == [True]
+    assert (run.status, kafka.replicas("logs")) == ((5, [[1]]) if write_rate else (0, [[2]]))
+
+
+@pytest.mark.parametrize("refusals", [{}, {("offsets", 1): DOWN}], ids=["the leader answers", "it falls silent"])
+async def test_a_move_whose_records_are_never_committed_is_skipped(kafka, path, nursery, refusals):
+    kafka.create("logs", [1, 2])
+    kafka.tails[LOGS] = Tail(2, backlog=1)
+    kafka.kill(2)
+    kafka.plan(path, {LOGS: [3, 4]})
+    later(nursery, 20, lambda: kafka.refusals.update(refusals))
+    run = await apply_for(200, kafka, path)
+    assert (run.status, kafka.started) == (5, [])
+    assert "try again once that is resolved" in run.reasons("skipped")[LOGS]
+
+    kafka.tails.clear()
+    kafka.refusals.clear()
+    assert (await apply_for(200, kafka, path)).status == 0
+
+
+async def test_a_move_waits_for_as_long_as_the_high_watermark_advances(kafka, path):
+    kafka.create("logs", [1, 2])
+    tail = kafka.tails[LOGS] = Tail(2, backlog=4000, copy_rate=10)
+    kafka.plan(path, {LOGS: [2, 3]})
+    assert ((await apply(kafka, path)).status, tail.lost) == (0, 0)

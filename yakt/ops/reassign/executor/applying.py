@@ -180,7 +180,12 @@ class Application:
         """Take the moves that would delete records out of `step.start`, before they get a throttle."""
         reasons = await self._handovers.check_moves(step.start, seen)
         for entry in step.start:
-            if reason := reasons.get(name_of(entry)):
+            if (reason := reasons.get(name_of(entry))) is None:
+                continue
+            if self._handovers.is_stuck(entry, seen):
+                advice = "try again once that is resolved, or accept the loss with kafka-reassign-partitions.sh"
+                schedule.skip(entry, f"{reason}; {advice}")
+            else:
                 schedule.put_off(entry, reason)
         step.start = [entry for entry in step.start if name_of(entry) not in reasons]
 

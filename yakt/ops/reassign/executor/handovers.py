@@ -17,11 +17,19 @@ from yakt.ops.brokers.catch_up import Handover, Lag, Lags, Overloads, describe_o
 from yakt.ops.brokers.model import PartitionName, some_partitions
 from yakt.ops.reassign.executor.refusals import MIN_ISR
 from yakt.ops.reassign.executor.report import Report
+from yakt.ops.reassign.executor.rounds import ROUND_S
 from yakt.ops.reassign.executor.states import Observation
 from yakt.ops.reassign.model import Entry, name_of, new_brokers
 
 UNKNOWN_S = 10.0
-"""How long to wait for logs that cannot be compared. A plan may be meant to rescue partitions from a silent broker."""
+"""How long to wait for logs or configs that cannot be read. A plan may be meant to drain a silent broker."""
+STUCK_S = 150.0
+"""How long a move is held back while its high watermark stands still. That is enough for a follower to restart."""
+IN_FLIGHT_MAX = 1000
+"""The most uncommitted records that are put down to writes with acks=all, which leave about one batch per producer."""
+_UNKNOWN_MIN_ISR = 2
+"""Assumed if the config cannot be read. If the leader is alone in the ISR, only min ISR can stop the high watermark. In
+a larger ISR, a follower that pauses stops it too, which is no reason to cancel a move."""
 _ADVICE = f"stop such producers, or lower {MIN_ISR}"
 
 
@@ -34,11 +42,13 @@ class Handovers:
         self._overloads = Overloads()
         self._unknown_since: dict[Handover, float] = {}
         self._min_isr: dict[str, int] = {}
-        """The values at the start of the run, for the topics that have something to copy."""
+        """The values at the start of the run, for the topics in which a replica is replaced."""
         self._uncommitted: Lags = {}
         """What `find_endangered` has seen in the last round."""
         self._harmless: dict[Handover, int] = {}
-        """For each running move under min ISR, the number of uncommitted records at the first look."""
+        """For each running move under min ISR, how many uncommitted records may never have been acknowledged."""
+        self._last_progress: dict[Handover, tuple[int, float]] = {}
+        """For each handover with a lag, the successor's offset, and when that offset was first seen."""
         self._warnings: set[str] = set()
 
     async def check_elections(self, partitions: Mapping[PartitionName, PartitionState]) -> dict[PartitionName, str]:
@@ -51,19 +61,51 @@ class Handovers:
         removing = _removing_leader(entries, seen)
         return await self._check([_handover_of(entry, seen) for entry in removing])
 
+    def is_stuck(self, move: Entry, seen: Observation) -> bool:
+        """Whether a move that `check_moves` has just held back has come no closer to its start for `STUCK_S`."""
+        progress = self._last_progress.get(_handover_of(move, seen))
+        if progress is None:
+            return False
+        _, since = progress
+        return trio.current_time() - since >= STUCK_S
+
     async def begin(self, entries: Collection[Entry], seen: Observation) -> None:
         """Read the min ISR of the unfinished entries, and warn of the moves that it makes risky."""
-        topics = {Resource.topic(entry.topic) for entry in entries if new_brokers(entry)}
-        for topic, found in (await self._admin.describe_configs(topics, (MIN_ISR,))).items():
-            # Without a throttle, the user needs no permission to read configs.
-            if not isinstance(found, Failure) and MIN_ISR in found:
-                self._min_isr[topic.name] = int(found[MIN_ISR].value or 1)
+        # Any replica that leaves may be the leader by the time of its move.
+        replacing = [entry for entry in entries if new_brokers(entry) and set(entry.was or ()) - set(entry.replicas)]
+        failures = await self._read_min_isr({entry.topic for entry in replacing})
 
-        if exposed := [name_of(entry) for entry in self._exposed(entries, seen)]:
+        # This is no refusal, because without a throttle, the user needs no permission to read configs.
+        if unknown := [entry for entry in replacing if entry.topic in failures]:
+            self._warn_once(
+                f"the {MIN_ISR} of {some_partitions([name_of(entry) for entry in unknown])} cannot be read, so apply "
+                f"may not notice that a move deletes records that were written with acks=1: "
+                f"{failures[unknown[0].topic]}; check that this user has the permission DescribeConfigs on the topics"
+            )
+
+        if exposed := [name_of(entry) for entry in self._exposed(entries, seen) if entry.topic not in failures]:
             self._warn_once(
                 f"{some_partitions(exposed)} will be under min ISR while the leader's replica is moved, so records "
                 f"that are written with acks=1 meanwhile can be lost: {_ADVICE}"
             )
+
+    async def _read_min_isr(self, topics: Collection[str]) -> dict[str, Failure]:
+        """Ask until each topic's value is known or denied, for at most `UNKNOWN_S`. Returns the last failures."""
+        deadline = trio.current_time() + UNKNOWN_S
+        failures: dict[str, Failure] = {}
+        while True:
+            results = await self._admin.describe_configs({Resource.topic(name) for name in topics}, (MIN_ISR,))
+            for topic, found in results.items():
+                if isinstance(found, Failure):
+                    failures[topic.name] = found
+                else:
+                    failures.pop(topic.name, None)
+                    self._min_isr[topic.name] = int(found[MIN_ISR].value or 1) if MIN_ISR in found else 1
+
+            topics = [name for name, failure in failures.items() if not failure.name.endswith("AUTHORIZATION_FAILED")]
+            if not topics or trio.current_time() >= deadline:
+                return failures
+            await trio.sleep(ROUND_S)
 
     async def find_endangered(self, copying: Iterable[Entry], seen: Observation) -> dict[Entry, str]:
         """The running moves whose completion would delete records, with the reason. Call this once in each round."""
@@ -71,32 +113,40 @@ class Handovers:
         earlier = self._uncommitted
         self._uncommitted = await read_lags(self._admin, entries)
 
-        # Writes with acks=all leave a few uncommitted records when a follower fails, but are refused from then on. So
-        # only the records after the first look prove that somebody writes with acks=1.
         self._harmless = {handover: count for handover, count in self._harmless.items() if handover in entries}
-        for handover in entries:
+        for handover, entry in entries.items():
             first = self._uncommitted.get(handover)
             if not isinstance(first, Failure):
-                self._harmless.setdefault(handover, 0 if first is None else first.records)
+                self._harmless.setdefault(handover, _harmless_records(entry, first, seen))
 
         reasons = {}
         for handover, lag in self._uncommitted.items():
             before = earlier.get(handover)
             if not isinstance(lag, Lag) or not isinstance(before, Lag):
                 continue
-            does_watermark_stand_still = lag.successor_end == before.successor_end
-            has_new_records = lag.leader_end > before.leader_end or lag.records > self._harmless[handover]
-            if does_watermark_stand_still and has_new_records:
+            if lag.successor_end != before.successor_end:
+                continue  # The high watermark moves, so the new replicas have to copy these records.
+
+            if lag.leader_end > before.leader_end or lag.records > self._harmless[handover]:
                 reasons[entries[handover]] = (
-                    f"it would delete the records that are being written with acks=1 under min ISR: {_ADVICE}, and run "
+                    f"it would delete the records that were written with acks=1 under min ISR: {_ADVICE}, and run "
                     "apply again"
+                )
+            else:
+                self._warn_once(
+                    f"a follower of broker {handover.leader} has failed during a move, which may delete up to "
+                    f"{IN_FLIGHT_MAX} uncommitted records of each such partition; writes with acks=all lose nothing"
                 )
         return reasons
 
     def _exposed(self, entries: Iterable[Entry], seen: Observation) -> list[Entry]:
         """The moves that remove the leader, and that are under min ISR while they copy."""
         copying = filter(new_brokers, _removing_leader(entries, seen))
-        return [entry for entry in copying if len(seen.partition(entry).isr) < self._min_isr.get(entry.topic, 1)]
+        return [
+            entry
+            for entry in copying
+            if len(seen.partition(entry).isr) < self._min_isr.get(entry.topic, _UNKNOWN_MIN_ISR)
+        ]
 
     async def _check(self, handovers: Collection[Handover]) -> dict[PartitionName, str]:
         asked_at = trio.current_time()
@@ -106,6 +156,7 @@ class Handovers:
         reasons = {}
         for handover in handovers:
             lag = lags.get(handover)
+            self._note_progress(handover, lag)
             unknown_since = self._unknown_since.pop(handover, asked_at)
             if lag is None:
                 continue
@@ -124,6 +175,14 @@ class Handovers:
                 reasons[handover.name] = _why_held(handover)
         return reasons
 
+    def _note_progress(self, handover: Handover, lag: Lag | Failure | None) -> None:
+        if lag is None:
+            self._last_progress.pop(handover, None)
+        elif isinstance(lag, Lag):
+            last = self._last_progress.get(handover)
+            if last is None or lag.successor_end > last[0]:
+                self._last_progress[handover] = (lag.successor_end, trio.current_time())
+
     def _warn_once(self, text: str) -> None:
         if text not in self._warnings:
             self._warnings.add(text)
@@ -132,6 +191,18 @@ class Handovers:
 
 def _handover_of(move: Entry, seen: Observation) -> Handover:
     return Handover(name_of(move), seen.partition(move).leader, None)
+
+
+def _harmless_records(move: Entry, first: Lag | None, seen: Observation) -> int:
+    """How many of the records that are uncommitted at the first look are put down to writes with acks=all.
+
+    Such writes leave a few records when a follower fails, and are refused from then on. But the first look may come
+    long after that, if `apply` was interrupted, so a larger backlog counts as written with acks=1.
+    """
+    has_lost_follower = not set(move.was or ()) <= set(seen.partition(move).isr)
+    if first is None or not has_lost_follower:
+        return 0
+    return min(first.records, IN_FLIGHT_MAX)
 
 
 def _removing_leader(entries: Iterable[Entry], seen: Observation) -> list[Entry]:
