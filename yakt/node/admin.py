@@ -5,6 +5,8 @@ A node of the quorum knows more about that quorum, and answers those commands it
 
 from collections.abc import Sequence
 
+import trio
+
 from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import Offset
@@ -24,6 +26,8 @@ from yakt.past.log_rows import rows_of
 from yakt.queries.explain import type_
 from yakt.queries.quorum_outlook import tolerance
 
+_WHOLE_HEALTH_S = 4.5
+"""HEALTH leaves out the state of the voters rather than run into the default timeout on a long link."""
 HEALTH_S = 1.0
 """How long the commands about the quorum wait for the leader."""
 LOG_READ_BYTES = 64 * 1024
@@ -92,13 +96,18 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
 async def show_health(view: LogView, *, as_voter: bool) -> Answer:
     """Answer HEALTH. A view is ready if it answers reads, whatever the leader reports about the voters. A view of files
     is not ready if the files lack records, because those records will never arrive."""
+    deadline = trio.current_time() + _WHOLE_HEALTH_S
     reasons = []
     try:
-        await view.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
+        await view.confirm(Options(timeout_ms=int((HEALTH_S + view.link_delay_s) * 1000)))
     except RefusedError:
         text = f"no leader at {view.name} confirms reads; read=local shows what this node has"
         reasons.append(Reason(ReasonCode.READS_UNCONFIRMED, text))
-    reports = None if reasons else await view.voter_reports()
+
+    reports = None
+    if not reasons:
+        with trio.move_on_at(deadline):
+            reports = await view.voter_reports()
     tolerates, problems = tolerance(reports) if reports else (None, [])
     if as_voter:
         reasons.append(Reason(ReasonCode.READ_ONLY, "this node is read-only and is not a voter"))

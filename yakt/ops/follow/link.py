@@ -28,6 +28,7 @@ from yakt.ops.follow.quorum_rows import quorum_answer
 from yakt.ops.follow.requests import KafkaLeader
 from yakt.ops.follow.search import LeaderSearch
 from yakt.raft import events, messages
+from yakt.raft.distances import LONG_LINK_S
 from yakt.storage.store import Store
 
 PAUSE_MIN_S, PAUSE_MAX_S, REFUSED_PAUSE_MAX_S = 0.1, 4.0, 30.0
@@ -41,6 +42,10 @@ DESCRIBED_S = 0.25
 """Seconds for which a DescribeQuorum response is cached."""
 IDLE_S = 60.0
 """The connection for reads is used at least this often, because Kafka closes idle ones."""
+_TRIPS_OF_CONFIRMATION = 3
+"""A read waits for the request that is in flight, for its own, and for the fetch that brings the high watermark."""
+_ROUND_TRIP_MAX_S = 1.0
+"""A later answer comes from a leader that has paused, and says nothing about the link."""
 
 _T = TypeVar("_T")
 
@@ -85,6 +90,8 @@ class KafkaLink(Environment):
         self.trouble: str | None = None
         """Why Kafka cannot be followed at the moment; None if it can."""
         self._fetched_at = trio.current_time()
+        self._round_trip_s = 0.0
+        """How long the leader last took to tell its high watermark."""
         self._pause_s = PAUSE_MIN_S
         self._old_leader_since: dict[Epoch, float] = {}
         self._description: Answer | None = None
@@ -121,7 +128,9 @@ class KafkaLink(Environment):
         settings, cluster_id, core = self._search.settings, self._search.cluster_id, self._driver.core
         async with connect(address, settings) as first, connect(address, settings) as second:
             leader = KafkaLeader(first, cluster_id, leader_id, epoch)
+            began = trio.current_time()
             await check_history(leader, self._store, core.high_watermark, core.epoch)
+            self._round_trip_s = trio.current_time() - began  # This may be two round trips, until the first read.
             self._check_epoch(leader)
             first.on_bytes = lambda: self._tell(events.BytesArrived(leader_id))
             self._leader = leader
@@ -207,7 +216,9 @@ class KafkaLink(Environment):
             taken = None
             with trio.move_on_after(IDLE_S):
                 taken = await self._reads.take()
+            began = trio.current_time()
             offset = await leader.high_watermark()
+            self._round_trip_s = trio.current_time() - began
             if taken is not None:
                 response = messages.ReadIndexResponse(leader_id=leader.id, epoch=leader.epoch, offset=offset)
                 self._tell(events.Received(leader.id, response, taken[2]))
@@ -245,6 +256,12 @@ class KafkaLink(Environment):
         self._describe_at = began + pause_s
 
     # --- for the view
+
+    def delay_s(self) -> float:
+        """How much longer the confirmation of a read may take because Kafka's leader is far away; 0 on short links."""
+        if self._round_trip_s <= LONG_LINK_S:
+            return 0.0
+        return _TRIPS_OF_CONFIRMATION * min(self._round_trip_s, _ROUND_TRIP_MAX_S)
 
     def seconds_since_fetch(self) -> float:
         """The time since Kafka's leader last answered a fetch, or since the start."""

@@ -20,6 +20,10 @@ class FollowerView(ReplicaView):
     link: KafkaLink
     own_troubles: Callable[[], list[Reason]]
 
+    @property
+    def link_delay_s(self) -> float:
+        return self.link.delay_s()
+
     def seconds_since_fetch(self) -> float:
         return self.link.seconds_since_fetch()
 
