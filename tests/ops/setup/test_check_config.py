@@ -90,3 +90,10 @@ def test_a_new_cluster_that_lets_nobody_in(
     file.write_text(f'{SMALL}[access]\nrequired = true\nsuper_users = ["User:admin"]\n{more}\n')
     assert main(["check-config", str(file)]) == 0
     assert remark in capsys.readouterr().err
+
+
+def test_a_monitoring_user_in_only_one_file_is_a_contradiction(tmp_path, capsys):
+    second = tmp_path / "node2.toml"
+    second.write_text((CONF / "node2.toml").read_text().replace("# first_monitoring_user =", "first_monitoring_user ="))
+    assert main(["check-config", str(CONF / "node1.toml"), str(second)]) == 5
+    assert "leads first: use one value @ $.access.first_monitoring_user" in capsys.readouterr().err
