@@ -156,3 +156,17 @@ def test_a_subcommand_warns_of_other_empty_and_repeated_values(capsys):
         "yakt shell: warning: --server is given more than once, and only its last value is used",
         "yakt shell: warning: --user is empty",
     ]
+
+
+@pytest.mark.parametrize("variable", ["", "correcthorse"])
+@pytest.mark.parametrize("line", ["{} topic lst", "{} topik list", "{}", "{} battery topic create", "topic {} lst"])
+def test_a_password_after_the_user_is_not_repeated_if_the_command_is_wrong_too(monkeypatch, line, variable):
+    monkeypatch.setenv("YAKT_PASSWORD", variable)
+    with pytest.raises(ValueError, match="the word after --user NAME does not fit"):
+        read_command(line.format("--user bob correcthorse").split())
+
+
+@pytest.mark.parametrize("line", ["{} topic lst", "{} topik list", "{} list topics", "topic create {} partitions=x"])
+def test_a_mistyped_command_after_the_user_is_not_taken_for_a_password(monkeypatch, line):
+    monkeypatch.delenv("YAKT_PASSWORD", raising=False)
+    assert read_command(line.format("--user bob").split()).line.split() == line.format("").split()

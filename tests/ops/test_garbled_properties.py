@@ -10,6 +10,11 @@ from yakt.storage.properties import parse
     "line",
     [
         "port=9092",
+        "config.providers.passwords.class=a.FileConfigProvider",
+        "config.providers.db.password-file.param.allowed.paths=/etc",
+        "config.providers.client.secrets.class=a.FileConfigProvider",
+        "listener.name.password_auth.plain.sasl.jaas.config=a required;",
+        "listener.name.passwordless.oauth.issuer=a",
         "confluent.license=",
         "strimzi.authorization.foo bar",
         "Security.protocol=SSL",
@@ -29,3 +34,8 @@ def test_the_rest_of_a_key_that_is_commented_out_is_named_by_its_line():
 
 def test_the_name_of_a_plug_ins_secret_that_runs_into_its_value_is_named_by_its_line():
     assert parse_without_stray_secrets("rsm.config.secret.keyS3CRET=x") == {"the property in line 1": ""}
+
+
+@pytest.mark.parametrize("start", ["listener.name.passwords.ssl.key", "config.providers.passwords.param"])
+def test_a_password_that_follows_a_chosen_name_is_still_found(start):
+    assert parse_without_stray_secrets(f"{start}.passwordS3CRET") == {"the property in line 1": ""}

@@ -65,14 +65,18 @@ def _refuse_password_after_user(words: Sequence[str], items: Sequence[str]) -> N
     if place >= len(words) or words[place] not in items or looks_like_flag(words[place]):
         return
     suspect = words[place]
-    if os.environ.get("YAKT_PASSWORD") and re.match(r"[a-z.-]+(=|$)", suspect):
+    password = os.environ.get("YAKT_PASSWORD")
+    if password and password != suspect and re.match(r"[a-z.-]+(=|$)", suspect):
         return  # The usual case needs no grammar.
 
-    from yakt.client.translation import is_command
+    from yakt.client.translation import is_command, is_repeated_as_unknown
 
+    if is_command(items):
+        return
     start = items.index(suspect)
     without_password = ([*items[:start], *items[end:]] for end in range(start + 1, start + _PASSWORD_WORDS_MAX + 1))
-    if not is_command(items) and any(map(is_command, without_password)):
+    # If the command has a second mistake, leaving out the password does not make it valid.
+    if any(map(is_command, without_password)) or is_repeated_as_unknown(suspect, items):
         raise ValueError(
             "the word after --user NAME does not fit the command. If it is the password, leave it out to be asked for "
             "it, or set YAKT_PASSWORD"

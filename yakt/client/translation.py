@@ -14,7 +14,7 @@ from yakt.line.common_options import option_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.grammar import ParsedLine, parse, unknown_command, usage_fault
 from yakt.line.mistaken_options import find_meant_option, refuse_option_as_config
-from yakt.line.registry import CommandSpec
+from yakt.line.registry import CommandSpec, find_similar
 from yakt.line.requests import DRY_RUN_NAMES, line_of_arguments, looks_like_flag
 from yakt.line.secrets import decoy_of, shared_words
 from yakt.line.words import KEYED, LINE_SIZE_MAX
@@ -108,6 +108,19 @@ def is_command(arguments: Sequence[str]) -> bool:
         return usage_fault(line_of_arguments(translate_words(arguments))) is None
     except ValueError:
         return False
+
+
+def is_repeated_as_unknown(word: str, arguments: Sequence[str]) -> bool:
+    """Whether the error about these arguments would repeat `word`, which resembles no option or word of a command."""
+    known = {part for spec in COMMANDS for part in spec.words}
+    if re.match(r"[a-z_.-]+=[^=]", word) or word.upper() in known or find_similar(word.upper(), sorted(known)):
+        return False
+    try:
+        error = usage_fault(line_of_arguments(translate_words(arguments))) or ""
+    except ValueError as exc:
+        error = str(exc)
+    # An error may change the case of a word, escape its punctuation, and cut it short.
+    return any(re.search(rf"(?i)\b{part[:16]}", error) for part in re.findall(r"\w+", word))
 
 
 def may_write(line: str) -> bool:

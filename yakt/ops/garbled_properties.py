@@ -25,6 +25,8 @@ _SETTING = re.compile(
 _KNOWN_FAMILY = re.compile(
     r"(ssl|sasl|security|enable|oauth|https|super|allow)(\.[a-z]+)+|(listener\.name|config\.providers)\.[\w.-]+"
 )
+_CHOSEN_NAME = re.compile(r"^(listener\.name\.[^.]+(?=\.)|config\.providers\..+?(?=\.class$|\.param\.))")
+"""The start of a key up to the end of a listener's or a provider's name, which may be any word, such as `passwords`."""
 _RUNS_INTO_SECRET = re.compile(rf"(?>{SECRET_KEY}|\.password)[^.]")
 _PLUG_IN_RUNS_INTO_SECRET = re.compile(rf"{SECRET_WORD}[a-z._-]*[A-Z0-9][^.]*$")
 _NEVER_SHOWN = re.compile(rf"{SECRET_WORD}|\.(pem|certificates|chain|extensions|scope|client\.id)$")
@@ -76,7 +78,7 @@ def logical_lines(text: str) -> Iterator[tuple[int, str]]:
 def _is_name(key: str, line: str) -> bool:
     if is_known_key("broker", key):
         return True
-    if _RUNS_INTO_SECRET.search(key):
+    if _RUNS_INTO_SECRET.search(_CHOSEN_NAME.sub("", key)):
         return False
     if _KNOWN_FAMILY.fullmatch(key):
         return True

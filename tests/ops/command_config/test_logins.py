@@ -90,3 +90,17 @@ def test_no_warning_has_part_of_a_badly_quoted_password(file, capsys, is_in_file
     warning = capsys.readouterr().err
     assert "check the quotes" in warning
     assert "hunter2" not in warning
+
+
+@pytest.mark.parametrize("name", ["kafka-DEV_jaas.conf", "client-DC1.jaas", "app-Db.secrets.conf"])
+def test_values_in_kafka_opts_are_used_as_given_even_if_they_look_like_further_options(file, monkeypatch, name):
+    path = file.rename(file.with_name(name))
+    monkeypatch.setenv("KAFKA_OPTS", f"-Djava.security.auth.login.config={path} -Dsecret=my-DbPassword1")
+    assert login_of({"sasl.mechanism": "SCRAM-SHA-512"}) == SaslUser("SCRAM-SHA-512", "bob", "my-DbPassword1")
+
+
+@pytest.mark.parametrize(("name", "mechanism"), [("auth.login.config", "PLAIN"), ("krb5.conf", "GSSAPI")])
+def test_a_password_that_a_path_has_swallowed_is_not_shown(monkeypatch, name, mechanism):
+    monkeypatch.setenv("KAFKA_OPTS", f"-Djava.security.{name}=a.conf,-Djavax.net.ssl.keyStorePassword=hunter2")
+    with pytest.raises(ValueError, match=r"a.conf,-D\[redacted\] .*cannot be read"):
+        login_of({"sasl.mechanism": mechanism})

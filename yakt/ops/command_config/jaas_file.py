@@ -25,7 +25,7 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-_NEXT_SECRET = re.compile(rf"(?s)(?<=-D)[\w.]*{SECRET_WORD}.*")
+_NEXT_SECRET = re.compile(rf"(?s)(?<=-D)(?![\w.]*jaas(?:\.conf)?\Z)[\w.]*{SECRET_WORD}.*")
 """With a comma, or with quotes around several options, a path swallows the password that follows it."""
 _MODULES = {"PLAIN": "Plain", "SCRAM": "Scram", "GSSAPI": "Krb5", "OAUTHBEARER": "OAuthBearer"}
 
@@ -38,7 +38,12 @@ def system_properties() -> dict[str, str]:
     except ValueError:  # The scripts take an unmatched quote as an ordinary character.
         words = text.split()
     definitions = (word.removeprefix("-D").partition("=") for word in words if word.startswith("-D"))
-    return {name: _NEXT_SECRET.sub(REDACTED, value) for name, _, value in definitions}
+    return {name: value for name, _, value in definitions}
+
+
+def shown_path(path: Path | str) -> str:
+    """A path from KAFKA_OPTS for a message, without a password that it may have swallowed. Never open the result."""
+    return _NEXT_SECRET.sub(REDACTED, str(path))
 
 
 def warn_of_system_properties(pattern: str, instead: str) -> None:
@@ -66,7 +71,7 @@ def client_options(path: Path, mechanism: str) -> dict[str, str]:
             raise ValueError(f"has no login module in a section {_SECTION} {{ … }}: add one, or set sasl.jaas.config")
     except ValueError as exc:
         problem = str(exc).replace("a Java properties file", "a JAAS file")
-        raise ValueError(f"the JAAS file {path} of KAFKA_OPTS {problem}") from None
+        raise ValueError(f"the JAAS file {shown_path(path)} of KAFKA_OPTS {problem}") from None
     module = f"{_MODULES[mechanism.partition('-')[0]]}LoginModule"
     words = next((words for words in entries if words[0].endswith(module)), entries[0])
     return {name: _expanded(value) for name, value in jaas_options(" ".join(words) + ";").items()}

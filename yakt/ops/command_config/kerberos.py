@@ -20,7 +20,7 @@ from yakt.extras import command_to_install
 from yakt.kafka.client import Exchange, KafkaError, KafkaRefusalError
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
-from yakt.ops.command_config.jaas_file import path_of, system_properties, warn_of_system_properties
+from yakt.ops.command_config.jaas_file import path_of, shown_path, system_properties, warn_of_system_properties
 
 GSSAPI = "GSSAPI"
 KDC_S = 10.0
@@ -62,7 +62,7 @@ def _check_readable(path: str, what: str) -> None:
     try:
         os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
     except OSError as exc:
-        raise ValueError(f"{what} {printable(path)} cannot be read: {exc.strerror}") from None
+        raise ValueError(f"{what} {printable(shown_path(path))} cannot be read: {exc.strerror}") from None
 
 
 class KerberosLogin:

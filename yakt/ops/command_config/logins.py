@@ -7,7 +7,7 @@ from yakt.kafka.jaas import jaas_options
 from yakt.kafka.sasl import PLAIN
 from yakt.logger import logger
 from yakt.metadata.scram import SCRAM_MECHANISMS
-from yakt.ops.command_config.jaas_file import JAAS_FILE, client_options, jaas_path
+from yakt.ops.command_config.jaas_file import JAAS_FILE, client_options, jaas_path, shown_path
 from yakt.ops.command_config.kerberos import GSSAPI, kerberos_login
 from yakt.ops.command_config.oauth import OAUTHBEARER, oauth_login
 from yakt.ops.command_config.options import Options
@@ -49,7 +49,7 @@ def login_of(properties: Options) -> Login:
     if mechanism not in MECHANISMS:
         raise ValueError(f"the mechanism {mechanism[:40]!r} is not supported: set sasl.mechanism to {_CHOICE}")
     path = jaas_path() if properties.keys().isdisjoint(_INSTEAD_OF_JAAS_FILE) else None
-    source = _JAAS if path is None else f"the section KafkaClient of {path}"
+    source = _JAAS if path is None else f"the section KafkaClient of {shown_path(path)}"
     options = Options(jaas_options(properties.get(_JAAS, "")) if path is None else client_options(path, mechanism))
     login = _login(mechanism, properties, options, source)
     unknown = "an unknown name, which is not shown because it may be part of a value (check the quotes)"
