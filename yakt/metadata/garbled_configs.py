@@ -20,6 +20,8 @@ _KEY_AFTER_COMMA = r",\s*+([\w.-]++)\s*+="
 _KEY_AFTER_SEPARATOR = r"[,;&\s]([\w.-]++)\s*+="
 _ENDS_AS_SECRET = rf"{SECRET_KEY}\Z"
 _RUNS_INTO_SECRET = rf"({SECRET_KEY})[^.]"
+_FURTHER_WORDS = r"[a-z]*+(?:[._-][a-z]++[0-9]*+|[A-Z][a-z]++)*+|[._-]?[0-9]"
+_SOURCE_OF_SECRET = r"(?i)s?[._-]?(?:file|path|dir|location|env|command|provider|alias|id)(?:[._-][a-z]++)*+"
 
 
 def is_known_key(kind: str, key: str) -> bool:
@@ -64,7 +66,8 @@ def _check_single_value(kind: str, key: str, value: str) -> None:
 
 def _check_unknown_key(key: str, value: str, previous: str, previous_value: str) -> None:
     """A password with an equals sign, as in Base64, can turn into the name of a config, and names are always shown."""
-    if found := re.search(_RUNS_INTO_SECRET, key):
+    found = re.search(_RUNS_INTO_SECRET, key)
+    if found and not _is_longer_name(key[: found.end(1)], key[found.end(1) :], value):
         why = f"The name {found[1]} seems to run into its value, so nothing was written. Put = between them"
         raise errors.invalid_config(found[1], why)
 
@@ -80,3 +83,13 @@ def _check_unknown_key(key: str, value: str, previous: str, previous_value: str)
             f"The word after {previous[:200]} seems to be part of its value, so nothing was written. Put a value with "
             "spaces in double quotes. If a plug-in has a config of that name, write that config first",
         )
+
+
+def _is_longer_name(secret_key: str, rest: str, value: str) -> bool:
+    """Whether `rest` continues the name of a plug-in's config, as in `my.client.secret_file`, and is no password."""
+    if not value.strip("="):
+        return False  # The equals sign was the padding of Base64.
+
+    # After the whole name of one of Kafka's own secrets, even a plain word is more likely to be the password.
+    pattern = _SOURCE_OF_SECRET if is_known_key("broker", secret_key) else _FURTHER_WORDS
+    return re.fullmatch(pattern, rest) is not None
