@@ -1,8 +1,12 @@
 """An error about a line with a secret still says what is wrong. tests/test_garbled_secrets.py searches for leaks."""
 
+import re
+from unittest import mock
+
 import pytest
 
 from yakt.line.grammar import usage_fault
+from yakt.line.secrets import decoy_of, quick_decoy_of
 
 
 @pytest.mark.parametrize(
@@ -25,3 +29,28 @@ def test_an_error_hides_only_what_may_be_a_secret(line, words):
     fault = usage_fault(line)
     assert words in fault
     assert "horse" not in fault
+
+
+@pytest.mark.parametrize("start", ["topic create a partitions=", "config set broker/1 "])
+@pytest.mark.parametrize("piece", ["://", ",a.pwd"])
+def test_only_the_start_of_a_long_line_is_searched(start, piece):
+    with mock.patch("re.search", wraps=re.search) as search:
+        assert usage_fault(start + piece * 10_000)
+    assert max(len(call.args[1]) for call in search.call_args_list) < 2000
+
+
+@pytest.mark.parametrize("padding", ["a", "1"])
+@pytest.mark.parametrize("secret", ["ssl.key.password=a 4711", f"x://bob:4711{'a' * 1000}@host", "a.b=4711"])
+def test_a_secret_is_hidden_wherever_it_is_in_a_long_line(padding, secret):
+    for size in (0, *range(470, 510), *range(1570, 1610), 9000):
+        line = f"confg set {padding * size} {secret} {'a' * 2000} broker/1"
+        assert "4711" not in quick_decoy_of(line)
+
+
+def test_a_long_list_of_replicas_does_not_hide_the_mistake():
+    assert "not perhaps" in usage_fault(f"TOPIC CREATE t assignment=[{'[11,12],' * 500}[11,12]] check=perhaps")
+
+
+def test_a_client_does_not_take_a_long_line_for_a_secret():
+    line = f"CONFIG SET client-metrics/m metrics={'abc,' * 1000}"
+    assert decoy_of(line) == line

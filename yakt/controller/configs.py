@@ -23,7 +23,7 @@ from yakt.metadata.limits import SHORT_TEXT_MAX, is_too_long
 from yakt.metadata.printable import as_word
 from yakt.metadata.records import ConfigRecord, Record
 from yakt.metadata.rows import BROKER_CONFIG, ENTITY_KINDS, TOPIC_CONFIG, ConfigKey
-from yakt.metadata.secret_text import REDACTED, SECRET_WORD, without_secrets
+from yakt.metadata.secret_text import REDACTED, SECRET_WORD, start_without_secrets
 from yakt.metadata.topic_names import check_name
 from yakt.wire.schema import STRING_SIZE_MAX
 
@@ -77,7 +77,7 @@ def _check_deleted_names(keys: Sequence[str], before: Mapping[str, str]) -> list
     for key in dict.fromkeys(keys):
         if key in before or key in STATIC_KEYS or key == DEMOTED or find_key(key)[0] is not None:
             continue
-        word = without_secrets(key)[:200] if key in showable else REDACTED
+        word = start_without_secrets(key, 200) if key in showable else REDACTED
         shown = as_word(word)
         if _CONFIG_NAME.fullmatch(key):
             warnings.append(f"{shown} is not set, and is not a known config of brokers")

@@ -32,7 +32,7 @@ from yakt.http.rest.schemas import field_names
 from yakt.line.replies import format_json
 from yakt.logger import logger
 from yakt.metadata.request import NO_ORIGIN
-from yakt.metadata.secret_text import without_secrets
+from yakt.metadata.secret_text import start_without_secrets
 from yakt.node.interface import MetadataService, Traffic
 
 REQUESTS_MAX = 256
@@ -240,7 +240,7 @@ def _json_response(reply: RouteReply) -> Response:
 def _unknown_route(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     codes = {404: "NOT_FOUND", 405: "METHOD_NOT_ALLOWED"}
-    path = without_secrets(request.url.path)[:256]
+    path = start_without_secrets(request.url.path, 256)
     hint = f"{request.method} {path.rstrip('/')}" if path.endswith("/") and path.strip("/") else "GET /docs"
     refusal = RefusedError(
         codes.get(error.status_code, "BAD_ARGUMENT"), f"{request.method} {path}: {error.detail}", hint=hint

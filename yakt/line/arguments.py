@@ -19,7 +19,7 @@ from yakt.metadata.answers import Value
 from yakt.metadata.entities import CLIENT_KINDS, CLUSTER, Entity, TopicPartition
 from yakt.metadata.moments import EPOCH, MILLISECOND, TIME_MS_MAX, Moment, Time
 from yakt.metadata.printable import printable
-from yakt.metadata.secret_text import without_secrets
+from yakt.metadata.secret_text import start_without_secrets
 from yakt.net.address import Address
 
 INT32_MAX = 2**31 - 1
@@ -63,10 +63,7 @@ def plain_value(value: object) -> Value:
 def shown(value: Value) -> str:
     """Shorten an invalid value for use in an error message."""
     text = printable(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":")))
-    text = without_secrets(text)
-    if not text:
-        return "empty"
-    return text if len(text) <= SHOWN_SIZE_MAX else f"{text[:SHOWN_SIZE_MAX]}…"
+    return start_without_secrets(text, SHOWN_SIZE_MAX) or "empty"
 
 
 def parse_integer(value: object) -> int | None:

@@ -17,7 +17,7 @@ from yakt.line.connection_commands import Auth, ConnectionCommand, Hello, Quit, 
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
 from yakt.line.replies import format_end, format_reply, parse_reply
-from yakt.line.secrets import decoy_of, shared_refusal
+from yakt.line.secrets import quick_decoy_of, shared_refusal
 from yakt.line.typography import with_plain_characters
 from yakt.line.words import LINE_SIZE_MAX, TAG, SplitError, SplitLine, decode, split
 from yakt.metadata.answers import Result, Value
@@ -244,7 +244,7 @@ def _parse_unusual(line: bytes, origin: Origin) -> ParsedLine | None:
 
 
 def _without_secrets(refusal: RefusedError, text: str) -> RefusedError:
-    decoy = decoy_of(text)
+    decoy = quick_decoy_of(text)
     if decoy == text:
         return refusal
     parsed = _parse_text(decoy, NO_ORIGIN)

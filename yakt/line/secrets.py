@@ -19,7 +19,15 @@ from yakt.line.registry import find_similar
 from yakt.metadata.garbled_configs import is_known_key
 from yakt.metadata.redaction import is_secret
 from yakt.metadata.rows import BROKER_CONFIG
-from yakt.metadata.secret_text import JOINED_SECRET, PRIVATE_KEY, REDACTED, SECRET_KEY, SECRET_WORD, URL_WITH_PASSWORD
+from yakt.metadata.secret_text import (
+    JOINED_SECRET,
+    LOOKAHEAD_MAX,
+    PRIVATE_KEY,
+    REDACTED,
+    SECRET_KEY,
+    SECRET_WORD,
+    URL_WITH_PASSWORD,
+)
 
 _OPTIONS = frozenset(key for spec in COMMANDS for key in keys_of(spec)) | {"dry-run", "config", "server"}
 _LOGIN_OPTIONS = tuple(option.key for option in COMMANDS.get("SCRAM SET").options)
@@ -39,13 +47,15 @@ _SIGNS = (
 _SIGN = "|".join(_SIGNS)
 _HEAD = r"\s*+(?:@\S+\s+)?\W*+(?:yakt\s+)?(?P<noun>[A-Za-z]*)(?:\s+(?P<verb>[a-z]+|[A-Z]+)(?!\S))?"
 _LIKE_PASSWORD = r"\s*(?=[^\s@]\S{7})(?=\S*(?:[0-9]|[a-z][A-Z]))"
-_OF_BROKERS = r"(?i)broker/|^\s*(@\S+\s+)?config\s+\S+\s+(?!\s|(topic|group|client-metrics)/)"
-"""A command about brokers, or about the configs of something whose name is mistyped."""
+_OF_UNKNOWN_ENTITY = r"(?i)\s*+(@\S+\s+)?config\s+\S+\s+(?!\s|(topic|group|client-metrics)/)"
+"""A command about the configs of something whose name is mistyped."""
 _CONFIG_NAME = r"""(?<![\w./=-])[a-z][\w-]*+(?:\.[\w.-]++|(?="?\s*+=))"""
 _JOINED = r"(?<!--config)=[^\s=]++="
 _PIECE = r"\\[a-z]|(?P<name>[\w.-]++)(?P<value>=[\w.-]*+(?!\S))?|\S"
 _PIECES_MAX = 1000
-_OTHER_LETTER = r"[^\W\x00-\x7f]"
+_SEARCHED_MAX = 512
+_NUMBERS = r"[0-9,:\[\] ]*+"
+_OTHER_LETTERS = r"[^\W\x00-\x7f]+"
 _FLAG = r"--[a-z][a-z-]*|-[a-z]"
 _PAIRS = string.ascii_letters + string.digits + "!?$%&*+~^|()<>;`"
 _EXCHANGED = {ord(character): _PAIRS[place ^ 1] for place, character in enumerate(_PAIRS)}
@@ -54,9 +64,34 @@ _EXCHANGED = {ord(character): _PAIRS[place ^ 1] for place, character in enumerat
 
 def decoy_of(line: str) -> str:
     """A line of the same length, in which whatever may be a secret is different. Without any, the line itself."""
-    starts = (_after_sign(line), _after_login_command(line), _after_secret_config(line), _after_joined_config(line))
-    start = min((one for one in starts if one is not None), default=len(line))
+    return _exchanged_from(line, min(_secret_starts(line, len(line)), default=len(line)))
 
+
+def quick_decoy_of(line: str) -> str:
+    """Like `decoy_of`, but only the start of a long line is searched, and all the rest is doubtful.
+
+    A node parses lines before any login, and searching the longest one would block it for a tenth of a second.
+    """
+    size = _SEARCHED_MAX + LOOKAHEAD_MAX
+    if len(line) <= size:
+        return decoy_of(line)
+
+    # Most long lines have a list of replicas. No secret starts within it, and exchanged digits would make it invalid.
+    numbers = re.compile(_NUMBERS).match(line, _SEARCHED_MAX)
+    assert numbers is not None  # The match may be empty.
+    return _exchanged_from(line, min([numbers.end(), *_secret_starts(line, size)]))
+
+
+def _secret_starts(line: str, size: int) -> list[int]:
+    """The places in the first `size` characters at which a secret may start."""
+    searched = line[:size]
+    starts = [_after_sign(searched), _after_login_command(searched)]
+    if "broker/" in line.lower() or re.match(_OF_UNKNOWN_ENTITY, searched):
+        starts += [_after_secret_config(searched), _after_joined_config(searched)]
+    return [start for start in starts if start is not None]
+
+
+def _exchanged_from(line: str, start: int) -> str:
     # A node parses lines before any login, so the slow part of this work has a bound.
     pieces = islice(re.compile(_PIECE).finditer(line, start), _PIECES_MAX)
     end = max((piece.end() for piece in pieces), default=start)
@@ -79,16 +114,15 @@ def _after_login_command(line: str) -> int | None:
 
 
 def _after_secret_config(line: str) -> int | None:
-    if re.search(_OF_BROKERS, line):
-        for name in re.finditer(_CONFIG_NAME, line):
-            if name[0] not in _OPTIONS and is_secret(BROKER_CONFIG, name[0]):
-                return name.end() if name[0].islower() else name.start()  # The equals sign may be missing.
+    for name in re.finditer(_CONFIG_NAME, line):
+        if name[0] not in _OPTIONS and is_secret(BROKER_CONFIG, name[0]):
+            return name.end() if name[0].islower() else name.start()  # The equals sign may be missing.
     return None
 
 
 def _after_joined_config(line: str) -> int | None:
     """A second equals sign in one word may be that of a plug-in's password."""
-    found = re.search(_OF_BROKERS, line) and re.search(_JOINED, line)
+    found = re.search(_JOINED, line)
     return found.end() if found else None
 
 
@@ -109,7 +143,9 @@ def _exchanged_piece(piece: re.Match[str]) -> str:
 
 
 def _exchanged(text: str) -> str:
-    return re.sub(_OTHER_LETTER, "\ufffd", text).translate(_EXCHANGED)
+    if not text.isascii():
+        text = re.sub(_OTHER_LETTERS, lambda letters: "\ufffd" * len(letters[0]), text)
+    return text.translate(_EXCHANGED)
 
 
 def shared_words(message: str, for_decoy: str) -> str:

@@ -22,7 +22,7 @@ from yakt.errors import RefusedError
 from yakt.metadata import errors
 from yakt.metadata.features import CORDONED_LEVEL
 from yakt.metadata.limits import SHORT_TEXT_MAX
-from yakt.metadata.secret_text import without_secrets
+from yakt.metadata.secret_text import start_without_secrets
 
 VALUE_SIZE_MAX = 32_767
 """In bytes. No reader of Kafka's log accepts a longer string."""
@@ -434,8 +434,7 @@ def check_value(kind: str, name: str, value: str, properties: Mapping[str, str] 
 
 def invalid_value(name: str, value: str, wrong: str) -> str:
     """Kafka's message for a value that breaks the rule of its key."""
-    value = without_secrets(value)
-    shown = value if len(value) <= 100 else value[:100] + "…"
+    shown = start_without_secrets(value, 100)
     return f"Invalid value {shown} for configuration {name}: {wrong}"
 
 
@@ -448,7 +447,7 @@ def check_size(name: str, value: str) -> None:
 
 def unknown_key(keys: Mapping[str, ConfigKey], noun: str, name: str) -> RefusedError:
     """The error for a key that does not exist, with those that are spelled nearly like it."""
-    name = without_secrets(name)
+    name = start_without_secrets(name, 256)
     near: Sequence[str] = errors.nearest(name, keys)
     if noun == "client-metrics":  # INVALID_REQUEST, as in Kafka
         why = f"Unknown client metrics configuration: {name}"

@@ -17,6 +17,8 @@ SECRET_KEY = (
 PRIVATE_KEY = r"PRIVATE[^A-Za-z0-9_]{0,4}KEY-+"
 """The space may be any other one, even a no-break space that was decoded as two characters."""
 URL_WITH_PASSWORD = r"://(?=[^\s:/@]*+:[^@]{0,1024}+@)"
+LOOKAHEAD_MAX = 1100
+"""How many characters after the start of a secret can be needed to recognize it. A URL's password needs the most."""
 
 _OUTSIDE_PLACEHOLDER = r"(?![^{}]{0,200}\})"
 _CERTAIN_STARTS = (
@@ -53,6 +55,15 @@ def without_secrets(text: str) -> str:
     return _redacted_after(_POSSIBLE_STARTS, text)
 
 
+def start_without_secrets(text: str, size: int) -> str:
+    """The first `size` characters of `without_secrets`, with an ellipsis if there are more.
+
+    Errors use this function, because the time that it takes does not grow with the text.
+    """
+    start = without_secrets(text[: size + LOOKAHEAD_MAX])
+    return start if len(start) <= size else f"{start[:size]}…"
+
+
 def without_certain_secrets(text: str) -> str:
     """Like `without_secrets`, but only for private keys and properties with secret names. No working path, address or
     name has those, so the result can be used in place of the text.
@@ -61,8 +72,10 @@ def without_certain_secrets(text: str) -> str:
 
 
 def _redacted_after(patterns: tuple[str, ...], text: str) -> str:
-    if text.isalnum():
-        return text  # Most values are a number or a word, and every pattern needs some punctuation.
+    # No pattern matches a word, numbers such as -1 or 0:11,1:12, or a list of words. Nearly all values are of these
+    # kinds, and searching them would add half a second to a description of 10,000 topics.
+    if text.isalnum() or not text.lstrip("0123456789:,.-* ") or text.replace(",", "").isalnum():
+        return text
 
     # The match that ends first decides. One that merely starts first could reach into the secret.
     ends = [found.end() for pattern in patterns if (found := re.search(pattern, text))]
