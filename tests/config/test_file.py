@@ -426,3 +426,11 @@ def test_the_name_of_the_listener_is_in_capitals_as_kafka_compares_it() -> None:
 def test_a_key_with_too_many_parts_is_refused(form: str, parts: int) -> None:
     with pytest.raises(ConfigError, match="beyond 32 levels"):
         parse_config(form.format(".".join("a" * parts)), "file")
+
+
+def test_the_acl_for_monitoring_may_not_close_a_cluster_that_is_open_without_acls() -> None:
+    is_open, monitoring = "allow_without_acl = true\n", 'first_monitoring_user = "prometheus"\n'
+    [fault] = faults_of(f"{SMALL}\n[access]\n{is_open}{monitoring}")
+    assert "Remove first_monitoring_user" in fault
+    for setting in (is_open, monitoring):
+        parse_config(f"{SMALL}\n[access]\n{setting}", "f")

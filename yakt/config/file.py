@@ -129,6 +129,10 @@ _DEFAULT_LISTEN = {
 }
 
 
+_FIRST_ACL_LOCKS_OUT = (
+    "first_monitoring_user cannot be combined with allow_without_acl = true, because its ACL would lock out the "
+    "brokers that are not super users. Remove first_monitoring_user: every user may describe a cluster without ACLs"
+)
 _NO_KAFKA_LISTENER = "1 needs the table [kafka], whose address is stored in the log for brokers"
 
 
@@ -187,6 +191,8 @@ def parse_config(text: str, source: str, node_id: int | None = None) -> Config:
     access = tables.get("access", AccessConfig())
     if bool(access.first_user) != bool(access.first_password_file):
         faults.append(_Fault("first_user and first_password_file must be set together", ("access",)))
+    if access.first_monitoring_user and access.allow_without_acl:
+        faults.append(_Fault(_FIRST_ACL_LOCKS_OUT, ("access", "first_monitoring_user")))
     try:
         parse_properties(tables.get("controller", ControllerConfig()).broker_properties)
     except ValueError as exc:

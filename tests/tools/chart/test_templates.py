@@ -277,3 +277,11 @@ def test_two_aliases_are_two_clusters(tmp_path: Path, values: dict[str, Any], na
 def test_two_aliases_cannot_share_their_pods(tmp_path: Path, key: str) -> None:
     chart, values = umbrella(tmp_path / "platform", "east", "west"), {"east": {key: "same"}, "west": {key: "same"}}
     assert "would share their pods" in helm(tmp_path, "template", "prod", values=values, chart=chart, status=1).stderr
+
+
+def test_the_acl_for_monitoring_may_not_close_a_cluster_that_is_open_without_acls(tmp_path: Path) -> None:
+    access = {"first_monitoring_user": "prometheus", "allow_without_acl": True}
+    values = {"settings": {"access": access}}
+    assert "remove first_monitoring_user" in helm(tmp_path, "template", "yakt", values=values, status=1).stderr
+    access["allow_without_acl"] = "false"
+    assert config_of(helm(tmp_path, "template", "yakt", values=values).stdout).access.first_monitoring_user

@@ -189,6 +189,9 @@ at a pod that cannot start. settings.json has the type and the limits of each ke
 {{- if ne (empty (.access).first_user) (empty (.access).first_password_file) -}}
   {{- fail "settings.access.first_user and first_password_file must be set together: set logins.secretName and logins.admin instead" -}}
 {{- end -}}
+{{- if and (.access).first_monitoring_user (.access).allow_without_acl -}}
+  {{- fail "settings.access.first_monitoring_user cannot be combined with allow_without_acl, because its ACL would lock out the brokers that are not super users: remove first_monitoring_user" -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Only the node can check the names and values in a policy's `configs`. */}}
