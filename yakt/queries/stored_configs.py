@@ -47,15 +47,22 @@ def _explain(image: MetadataImage, topic: str, key: str, count: int) -> str:
 
 def published_secrets(image: MetadataImage) -> Iterator[Reason]:
     """A reason for each of the first harmless broker configs whose value contains a password or a private key."""
+    # Configs outlive a registration, and controllers have some too. Registered brokers need not wait for `check_piece`.
+    in_use = {"", *map(str, image.broker_ids())}
+    names = in_use | image.config_table.broker_names
     found = (
         (name, as_word(key[:200]))
-        for name in ("", *map(str, image.broker_ids()))
+        for name in sorted(names)
         for key, value in image.configs_set(BROKER_CONFIG, name).items()
         if without_certain_secrets(value) != value and not is_secret(BROKER_CONFIG, key)
     )
     for name, key in islice(found, REASONS_MAX):
+        if name in in_use:
+            repair = f"set it as a config of its own, and type CONFIG SET broker/{name} {key}=VALUE"
+        else:  # CONFIG SET refuses a broker that is not registered.
+            repair = f"and type CONFIG DELETE broker/{name} {key}"
         yield Reason(
             ReasonCode.SECRET_PUBLISHED,
             f"the value of {key} of broker/{name} contains a secret, which brokers and earlier releases do not hide. "
-            f"Change that secret, set it as a config of its own, and type CONFIG SET broker/{name} {key}=VALUE",
+            f"Change that secret, {repair}",
         )

@@ -77,3 +77,18 @@ def test_a_topic_is_reported_only_while_it_matters_and_named_only_to_those_who_m
     assert "as in 7 more" in reasons(cluster.image)[0]
     cluster.write(FeatureLevelRecord(METADATA_VERSION, broker_configs.KAFKA_4_LEVEL))
     assert reasons(cluster.image) == []
+
+
+async def test_a_published_secret_is_reported_after_its_broker_is_gone(autojump_clock, monkeypatch):
+    monkeypatch.setattr(configs, "check_separation", lambda *_: None)
+    async with three_voters() as quorum:
+        await ok(quorum, 1, "BROKER REGISTER 7 host=h port=1 session=3600000")
+        await ok(quorum, 1, "HEALTH")  # This node follows the changes, and the others find the row later.
+        await ok(quorum, 1, "CONFIG SET broker/7 listener.name.x.ssl.keystore.location=/a,ssl.key.password=Zq7")
+        await ok(quorum, 1, "BROKER UNREGISTER 7")
+        for node_id in (1, 2, 3):
+            health = (await ok(quorum, node_id, "HEALTH")).pairs
+            assert health["codes"] == ["secret_published"]
+
+        await ok(quorum, 3, health["reasons"][0].rpartition("type ")[2])
+        assert (await ok(quorum, 3, "HEALTH")).pairs["reasons"] == []
