@@ -220,6 +220,22 @@ def test_the_advice_for_elr_never_lowers_min_isr(in_files, ignore, after):
     assert not found(cluster, ignore=ignore)
 
 
+@pytest.mark.parametrize("higher", ["broker/13", "broker/"])
+def test_the_advice_for_elr_raises_min_isr_only_if_writes_are_known_to_go_on(higher):
+    cluster = cluster_of_releases("4.4", "4.4", "4.4")
+    run(cluster, "TOPIC CREATE t assignment=[[11,12]]", "TOPIC CREATE single assignment=[[11]]")
+    run(cluster, f"CONFIG SET broker/11 {MIN_ISR}=1", f"CONFIG SET {higher} {MIN_ISR}=2")
+    assert found(cluster, min_isr=1)["elr_off"]["commands"]
+    assert not found(cluster, min_isr=1, was_denied=True)["elr_off"]["commands"]
+
+    run(cluster, "BROKER FENCE 12")
+    assert not found(cluster, min_isr=1)["elr_off"]["commands"]
+
+    run(cluster, f"CONFIG SET topic/t {MIN_ISR}=1")
+    run(cluster, *found(cluster, min_isr=1)["elr_off"]["commands"])
+    assert "elr_off" not in found(cluster)
+
+
 def test_only_brokers_that_may_skip_markers_get_the_note():
     [note, _] = [row.pairs for row in answer(cluster_of_releases("3.9", "4.2", "4.3", "4.4")).rows]
     assert (note["code"], note["severity"], note["examples"]) == ("skipped_markers", "note", [13, 14])

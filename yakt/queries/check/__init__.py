@@ -60,7 +60,7 @@ class Check:
 
         # The advice for ELR sets the cluster's min ISR too, and must not lower it again.
         is_min_isr_raised = topics.raises_default_min_isr and Risk.MIN_ISR_ONE not in self._question.ignore
-        yield from features.findings(state, facts, is_min_isr_raised=is_min_isr_raised)
+        yield from features.findings(self._survey, facts, is_min_isr_raised=is_min_isr_raised)
 
         if facts.sees_cluster:
             yield from brokers.findings(state, facts)

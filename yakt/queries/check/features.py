@@ -11,14 +11,15 @@ from yakt.metadata.recommended import MIN_ISR
 from yakt.metadata.rows import BROKER_CONFIG
 from yakt.queries.check.advice import ALL_BROKERS, set_config, set_features
 from yakt.queries.check.facts import Facts
-from yakt.queries.check.topics import min_isr_in_log
+from yakt.queries.check.topics import TopicSurvey, min_isr_in_log
 from yakt.queries.newer_features import newer_levels
 
 _TRANSACTION_VERSION = "transaction.version"
 
 
-def findings(state: State, facts: Facts, *, is_min_isr_raised: bool) -> Iterator[Finding]:
+def findings(survey: TopicSurvey, facts: Facts, *, is_min_isr_raised: bool) -> Iterator[Finding]:
     """`is_min_isr_raised` says that another finding advises the recommended min ISR for the whole cluster."""
+    state = survey.state
     supported = [broker.features for broker in facts.brokers.values() if broker.features is not None]
     if len(supported) < len(facts.brokers):
         return  # The unknown broker may be the oldest one. `brokers.findings` reports it.
@@ -38,7 +39,7 @@ def findings(state: State, facts: Facts, *, is_min_isr_raised: bool) -> Iterator
             [set_features(facts, {_TRANSACTION_VERSION: levels[_TRANSACTION_VERSION]})],
         )
     if ELR_VERSION in levels:
-        yield _elr_off(state, facts, levels, MIN_ISR if is_min_isr_raised else 1)
+        yield _elr_off(survey, facts, levels, MIN_ISR if is_min_isr_raised else 1)
     if others := {name: level for name, level in levels.items() if name not in (_TRANSACTION_VERSION, ELR_VERSION)}:
         yield Finding(
             Risk.FEATURES_OFF,
@@ -56,7 +57,8 @@ def _level_of(state: State, name: str) -> int:
     return 0 if row is None else row.level
 
 
-def _elr_off(state: State, facts: Facts, levels: Mapping[str, int], least_min_isr: int) -> Finding:
+def _elr_off(survey: TopicSurvey, facts: Facts, levels: Mapping[str, int], least_min_isr: int) -> Finding:
+    state = survey.state
     problem = "Eligible leader replicas are off."
     consequence = "If the last in-sync replica loses power, the others discard the records that it has lost."
 
@@ -73,6 +75,17 @@ def _elr_off(state: State, facts: Facts, levels: Mapping[str, int], least_min_is
         return Finding(Risk.ELR_OFF, problem, consequence, advice)
 
     min_isr = max(least_min_isr, default or 1, *filter(None, in_use))
+
+    # A leader limits min ISR to the number of replicas, so a higher one stops writes only where the ISR lacks some.
+    is_raised = any(value != min_isr for value in in_use)
+    may_stop_writes = not survey.knows_all or any(size < min_isr for size in survey.incomplete_isr_sizes)
+    if is_raised and may_stop_writes:
+        advice = (
+            f"They need min ISR {min_isr} on all brokers, which could stop writes now. For the commands, check again "
+            "when all replicas are in sync, as a user who may describe all topics and their configs."
+        )
+        return Finding(Risk.ELR_OFF, problem, consequence, advice)
+
     commands = [] if min_isr == default else [set_config(facts, ALL_BROKERS, MIN_INSYNC_REPLICAS, min_isr)]
     needed = {name: levels[name] for name in (METADATA_VERSION, ELR_VERSION) if name in levels}
     commands.append(set_features(facts, needed))

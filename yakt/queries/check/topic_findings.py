@@ -64,8 +64,7 @@ class TopicFindings:
     def raises_default_min_isr(self) -> bool:
         """Whether the advice raises min ISR for the whole cluster. That must be known to harm no topic."""
         survey, state, facts = self._survey, self._state, self._facts
-        knows_all = facts.sees_settings and not (survey.has_hidden_topics or facts.was_denied or facts.doubts)
-        if Risk.MIN_ISR_ONE not in survey.tallies or survey.needs_default_min_isr_one or not knows_all:
+        if Risk.MIN_ISR_ONE not in survey.tallies or survey.needs_default_min_isr_one or not survey.knows_all:
             return False
 
         # A broker's dynamic value would override the new default, and a higher value in a file would be lowered.

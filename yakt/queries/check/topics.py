@@ -65,6 +65,8 @@ class TopicSurvey:
         self.has_hidden_topics = False
         self.needs_default_min_isr_one = False
         """Whether a topic that inherits its min ISR has too few replicas, or too few in sync, for a higher one."""
+        self.incomplete_isr_sizes: set[int] = set()
+        """The sizes of the ISRs that lack a replica, in the topics that inherit their min ISR."""
         self.unclean_defaults = _unclean_defaults(state, facts)
 
         self._facts = facts
@@ -92,6 +94,12 @@ class TopicSurvey:
                 if steps % PIECE == 0:
                     yield
 
+    @property
+    def knows_all(self) -> bool:
+        """Whether the survey has seen the current state of all topics and configs."""
+        facts = self._facts
+        return facts.sees_settings and not (self.has_hidden_topics or facts.was_denied or facts.doubts)
+
     def _look_at(self, name: str) -> Iterator[None]:
         """Count one topic. Yields for the topic and for each partition, because both can be very many."""
         yield
@@ -111,6 +119,8 @@ class TopicSurvey:
                 replicas = row.replicas if is_moving else tuple(map(self._stand_ins.get, row.replicas, row.replicas))
                 verdicts[self._judge(replicas, row.adding, row.removing, own_min_isr)] = None
                 isr_sizes.add(len(row.isr))
+                if own_min_isr is None and len(row.isr) < len(row.replicas):
+                    self.incomplete_isr_sizes.add(len(row.isr))
             yield
         if not verdicts:
             return
