@@ -137,10 +137,19 @@ def test_no_periodic_election_chooses_a_follower_that_its_leader_was_forbidden_t
     assert judge(parse_history(f"{rise}, cut 11, wait 120"))[:2] == (None, {})
 
 
-def test_a_loss_is_not_excused_as_shared_if_kafkas_rules_avoid_it_in_that_history(monkeypatch):
-    history = parse_history(EXAMPLES[Loss.POWER][0])
+@pytest.mark.parametrize(
+    "past",
+    [
+        "write",
+        "stop 12, stop 11, new_id 11, new_id 12, wait 120",
+        "demote 11, promote 11, wait 120",
+        f"{CATCH_UP}, wait 24, repair 11, wait 120, elect",
+    ],
+)
+def test_a_loss_is_not_excused_as_shared_if_kafkas_rules_avoid_it_in_that_history(monkeypatch, past):
+    history = parse_history(f"replicas=2 elr=1: {past}, kill 12, fence 12, power_off 11")
     assert judge(history).on_kafka["all"] > 0
-    monkeypatch.setattr(search, "lost_on_kafka", lambda history: Counter())
+    monkeypatch.setattr(search, "lost_on_kafka", lambda history, partition=None: Counter())
     assert "said to share" in judge(history).violation
 
 

@@ -63,6 +63,10 @@ class Ledger:
         """By leader epoch, the records with which the leader started."""
         self.destroyed = defaultdict(set)
         """By broker, the records that it lost with its power or its disk."""
+        self.is_after_bar = False
+        """Whether a new directory id has kept a running replica from leading since the ISR was last full."""
+        self.destroyed_after_bar = set()
+        """The records of which a copy was destroyed at such a time. Kafka's earlier election may have saved them."""
 
     def note_leader(self, leader):
         self.first_logs[leader.row.leader_epoch] = set(leader.log)
@@ -78,6 +82,8 @@ class Ledger:
 
     def note_destroyed(self, broker_id, records):
         self.destroyed[broker_id].update(records)
+        if self.is_after_bar:
+            self.destroyed_after_bar.update(records)
 
     def broken_promises(self):
         """Yield each broken promise, with the leader epochs from the last leader that kept it to the next leader."""
@@ -94,7 +100,7 @@ class Ledger:
 
 
 def find_losses(ledger, elections):
-    """Yield the `Loss` and the acks of each broken promise. Raises ViolationError if the manual does not admit one."""
+    """Yield each broken promise after its `Loss`. Raises ViolationError if the manual does not admit one."""
     for promise, epochs in ledger.broken_promises():
         # There are several elections if a broker was elected, but never started to lead.
         suspects = (election for election in elections if election.leader_epoch in epochs)
@@ -104,7 +110,7 @@ def find_losses(ledger, elections):
             raise ViolationError("a clean election lost a record with acks=all")
         if loss is None:
             raise ViolationError("a live leader was replaced before its follower had caught up, which lost acks=1")
-        yield loss, promise.acks
+        yield loss, promise
 
 
 def _explain(promise, election, destroyed):

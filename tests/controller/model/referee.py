@@ -74,8 +74,6 @@ class Referee:
         self.leader_hindered_at = -1
         self.elections = []
         self.needed_operator = False
-        self.has_barred_replica = False
-        """Whether a new directory id has ever kept a running replica from leading, where Kafka would have let it."""
         self.restart_wait()
 
     def restart_wait(self):
@@ -102,13 +100,20 @@ class Referee:
                 self.new_ids.add(command.id)
                 self.unreported.add(command.id)
         self._trust_in_sync()
-        if self.row.leader == NO_LEADER and self.new_ids & after.active.keys():
-            may_lead = set(self.row.replicas) if self.world.setup.unclean else self._last_in_sync()
-            self.has_barred_replica |= bool(may_lead & self.new_ids & after.active.keys())
+        self._note_bar(after.active.keys())
         if not self.eligible.issuperset(self.row.elr):
             raise ViolationError("the ELR has a replica that may lack committed records")
         if self.row.leader != NO_LEADER and not self._available(self.row, [self.row.leader]):
             raise ViolationError("a broker leads although it is fenced, or its directory is offline")
+
+    def _note_bar(self, active):
+        """Kafka would elect a replica that its new id bars here. That matters until all replicas are in sync again."""
+        ledger = self.world.ledgers[self.row.partition]
+        if self.row.leader == NO_LEADER:
+            may_lead = set(self.row.replicas) if self.world.setup.unclean else self._last_in_sync()
+            ledger.is_after_bar |= bool(may_lead & self.new_ids & active)
+        elif len(self.row.isr) == len(self.row.replicas):
+            ledger.is_after_bar = False
 
     def _trust_in_sync(self):
         if self.new_ids and self.row.leader != NO_LEADER:

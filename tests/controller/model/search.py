@@ -30,14 +30,14 @@ def judge(history, trace=None):
     try:
         world.run(history.steps)
         for ledger, referee in zip(world.ledgers, world.referees, strict=True):
-            losses.update(find_losses(ledger, referee.elections))
+            losses.update((loss, promise.acks) for loss, promise in find_losses(ledger, referee.elections))
             events["records"] += len(ledger.appended)
             events["elections"] += len(referee.elections)
             events["partitions with new ids that needed the operator"] += referee.needed_operator
         if losses and history.lowest_min_isr >= 2:
             on_kafka = lost_on_kafka(history)
             if not on_kafka["all"]:
-                _reassign_unshared(losses, history, world)
+                losses = _reassign_unshared(history, world)
     except ViolationError as violation:
         return Result(str(violation), losses, events)
     except Exception as error:
@@ -48,23 +48,31 @@ def judge(history, trace=None):
     return Result(None, losses, events, on_kafka)
 
 
-def _reassign_unshared(losses, history, world):
+def _reassign_unshared(history, world):
     """Kafka's rules keep all records with acks=all, so no loss of those may be excused as one that Kafka shares."""
-    unshared = [loss for loss, acks in losses if acks == "all" and loss.is_shared]
-    if not unshared:
-        return
+    losses = Counter()
+    for partition, (ledger, referee) in enumerate(zip(world.ledgers, world.referees, strict=True)):
+        unexplained = 0
+        for loss, promise in find_losses(ledger, referee.elections):
+            if promise.acks != "all" or not loss.is_shared:
+                losses[loss, promise.acks] += 1
+            elif promise.record in ledger.destroyed_after_bar:
+                losses[Loss.AFTER_WAITING, "all"] += 1
+            else:
+                unexplained += 1
+        if unexplained:
+            losses[_find_difference(history, partition), "all"] += unexplained
+    return losses
 
-    if any(referee.has_barred_replica for referee in world.referees):
-        cause = Loss.AFTER_WAITING
-    elif _is_as_safe_as_kafka(_without_demotions(history)):
-        cause = Loss.AFTER_DEMOTION
-    elif _is_as_safe_as_kafka(_without_periodic_elections(_without_demotions(history))):
-        cause = Loss.AFTER_POSTPONING
-    else:
-        raise ViolationError("Kafka's rules avoid a loss with acks=all that they are said to share")
 
-    for loss in unshared:
-        losses[cause, "all"] += losses.pop((loss, "all"))
+def _find_difference(history, partition):
+    """A feature explains a partition's loss only if that partition is as safe as on Kafka without the feature."""
+    history = _without_demotions(history)
+    if _is_as_safe_as_kafka(history, partition):
+        return Loss.AFTER_DEMOTION
+    if _is_as_safe_as_kafka(_without_periodic_elections(history), partition):
+        return Loss.AFTER_POSTPONING
+    raise ViolationError("Kafka's rules avoid a loss with acks=all that they are said to share")
 
 
 def _without_demotions(history):
@@ -77,21 +85,21 @@ def _without_periodic_elections(history):
     return History(history.setup._replace(preferred_interval_s=10**6), history.steps)
 
 
-def _is_as_safe_as_kafka(history):
+def _is_as_safe_as_kafka(history, partition):
     world = World(history.setup)
     world.run(history.steps)
-    return not _count_lost(world)["all"] or lost_on_kafka(history)["all"] > 0
+    return not _count_lost([world.ledgers[partition]])["all"] or lost_on_kafka(history, partition=partition)["all"] > 0
 
 
-def _count_lost(world):
-    return Counter(promise.acks for ledger in world.ledgers for promise, _ in ledger.broken_promises())
+def _count_lost(ledgers):
+    return Counter(promise.acks for ledger in ledgers for promise, _ in ledger.broken_promises())
 
 
-def lost_on_kafka(history, trace=None):
-    """Replay a history under Kafka's rules. Returns the number of lost records by acks."""
+def lost_on_kafka(history, trace=None, partition=None):
+    """Replay a history under Kafka's rules. Returns the number of lost records by acks, in one partition or in all."""
     world = World(history.setup, KafkaController, trace)
     world.run(history.steps)
-    return _count_lost(world)
+    return _count_lost(world.ledgers if partition is None else [world.ledgers[partition]])
 
 
 # --- random histories
