@@ -29,6 +29,11 @@ for name in ("SERVER", "USER", "PASSWORD", "CA", "CERT", "KEY", "RAW", "NODE_ID"
     os.environ.pop(f"YAKT_{name}", None)
 os.environ.pop("KAFKA_OPTS", None)
 
+# urllib would send even the requests for a test's own nodes to the user's proxy. Downloads may still need that proxy.
+_exempt_hosts = os.environ.get("no_proxy", os.environ.get("NO_PROXY", ""))
+if _exempt_hosts != "*":
+    os.environ.update(no_proxy=f"{_exempt_hosts},localhost,127.0.0.1".lstrip(","))
+
 # A script's background job ignores Ctrl-C. The commands that tests interrupt would inherit that.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from tests.node.brokers import finish_flushes
 from tests.node.distant import DistantQuorum
 from yakt.http.application import Application
 from yakt.http.rest.aliases import ALIASES
@@ -174,12 +175,17 @@ async def test_a_read_sees_what_an_earlier_write_without_records_has_seen(quorum
         follower.node.holds_flushes = True  # It stops fetching after the next batch.
         await quorum.clients[LEADER].ask("CONFIG SET topic/orders retention.ms=1000000")
         await quorum.clients[LEADER].ask("TOPIC CREATE new request=a")
+        await trio.sleep(0.3)  # A read that does not wait for the topic is answered in this time.
+        assert follower.node.driver.loader.image.topics.get("new") is None
+        finish_flushes(quorum.cluster)
+        follower.node.driver.end_turn()
 
     nursery.start_soon(create_while_the_follower_lags)
     pause = "SUMMARY min=999999 timeout=100"
     _, _, written, shown = await follower.say("SUMMARY", pause, write, "TOPIC SHOW new")
     assert "ERR" not in written or "EXISTS" in written
-    assert "UNKNOWN_TOPIC" not in shown
+    assert shown.splitlines()[-1].startswith("OK"), shown
+    assert "topic=new" in shown
 
 
 async def test_concurrent_requests_share_one_group_whose_confirmation_counts_for_each(quorum):

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, redirect_stdout
 from unittest import mock
 
-from tests.support.polling import HANGS_S
+from tests.support.polling import HANGS_S, eventually
 from yakt import cli
 
 
@@ -67,17 +67,28 @@ def repeating(write):
 
 
 def producing(servers, topics):
-    """Write to these topics with acks=all. Only a change of leaders may refuse a record, and min ISR may not."""
+    """Write to these topics with acks=all. Only a change of leaders may refuse a record, and min ISR may not.
+
+    Each round lasts until every topic has acknowledged a record.
+    """
     from confluent_kafka import KafkaError, Producer
 
     producer = Producer({"bootstrap.servers": servers, "acks": "all", "retries": 0, "log_level": 0})
+    waiting = set()
 
     def delivered(error, message):
         assert error is None or error.code() == KafkaError.NOT_LEADER_FOR_PARTITION, (message.topic(), error)
+        if error is None:
+            waiting.remove(message.topic())
 
-    def write():
-        for topic in topics:
+    def send_waiting():
+        for topic in sorted(waiting):
             producer.produce(topic, b"record", on_delivery=delivered)
         assert producer.flush(HANGS_S) == 0
+        return waiting
+
+    def write():
+        waiting.update(topics)
+        eventually(send_waiting, lambda refused: not refused)
 
     return repeating(write)

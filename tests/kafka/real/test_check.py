@@ -88,9 +88,8 @@ async def test_the_advice_ends_the_risks_of_a_kafka_cluster(kafka_tools, tmp_pat
             for created in admin.create_topics(TOPICS).values():
                 await in_thread(created.result)
 
+            findings = await until(look, lambda seen: set(problems(seen)) == {*IN_LOG, "default_replication"})
             print(*await in_thread(screen, *as_admin), sep="\n")
-            findings = await look()
-            assert set(problems(findings)) == {*IN_LOG, "default_replication"}
             assert findings["default_replication"]["examples"] == [last.id]
             assert findings["skipped_markers"]["count"] == 3
             await in_thread(check_with_few_rights, tools, as_admin, as_ann)
@@ -101,9 +100,9 @@ async def test_the_advice_ends_the_risks_of_a_kafka_cluster(kafka_tools, tmp_pat
 
             with producing(brokers[0].address, ["single", "orders"]):
                 await follow_advice(tools, as_admin, tmp_path)
-                assert problems(await look()) == ["min_isr_one", "default_replication"]
+                await until(look, lambda seen: problems(seen) == ["min_isr_one", "default_replication"])
                 await follow_advice(tools, as_admin, tmp_path)
-            assert problems(await look()) == ["default_replication"]
+            await until(look, lambda seen: problems(seen) == ["default_replication"])
 
             await last.kill()
             assert (await look())["brokers_unknown"]["examples"] == [last.id]

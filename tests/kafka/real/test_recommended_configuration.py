@@ -28,6 +28,8 @@ from yakt.lab.dev.configs import dev_configs, for_brokers
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, BEFORE_RELEASE]
 BROKERS = (11, 12, 13)
+LIBRDKAFKA_ROWS = "all producers|librdkafka[^|]*"
+"""These include the row for idempotent producers, which transactional ones are too."""
 
 
 class Stage:
@@ -124,7 +126,7 @@ def test_a_delayed_commit_exposes_aborted_records_only_where_the_manual_warns(st
             java.open(stage.properties(settings))
             stage.delay.commit_and_abort(java, topic)
     else:
-        stage.delay.commit_and_abort(Producer(stage.login | timeouts("all producers|librdkafka") | settings), topic)
+        stage.delay.commit_and_abort(Producer(stage.login | timeouts(LIBRDKAFKA_ROWS) | settings), topic)
     stage.write(topic, "last")  # Nobody can read this before both transactions have ended.
     values = eventually(lambda: stage.read(topic), lambda values: "last" in values)
     assert values == ["first", "committed", *exposed, "last"]
@@ -153,7 +155,7 @@ def test_no_record_is_lost_in_a_roll_and_with_a_hung_disk(stage, tmp_path):
 
     cluster, admin = stage.cluster, stage.admin
     cluster.ask(f"TOPIC CREATE orders partitions={PARTITIONS} replication=3")
-    with checked_writes(cluster, stage.certs, timeouts("all producers|librdkafka")) as wait_writes:
+    with checked_writes(cluster, stage.certs, timeouts(LIBRDKAFKA_ROWS)) as wait_writes:
         with Rolls(tmp_path, BROKERS, *admin.server, "--command-config", str(admin.write_properties())) as rolls:
             assert rolls.run(restart, "--only", "brokers") == 0, rolls.errors
         assert demoted(row.pairs for row in cluster.ask("BROKER LIST").rows) == []
