@@ -153,6 +153,13 @@ def test_a_loss_is_not_excused_as_shared_if_kafkas_rules_avoid_it_in_that_histor
     assert "said to share" in judge(history).violation
 
 
+def test_with_unclean_elections_any_running_replica_with_the_record_counts_as_passed_over():
+    steps = "stop 12, stop 11, wipe 12!, stop 12, stop 13, wipe 13!, new_id 11"
+    result = judge(parse_history(f"replicas=3 min_isr=3 unclean=1: {steps}"))
+    assert result.violation is None
+    assert result.losses[Loss.ALL_IDS_NEW_BESIDE_INTACT, "all"] == 1
+
+
 def test_an_empty_disk_loses_records_only_under_kafkas_rules():
     history = parse_history("replicas=2: stop 12!, stop 11, wipe 11")
     assert judge(history)[:2] == (None, {})

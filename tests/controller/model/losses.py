@@ -126,6 +126,7 @@ def _explain(promise, election, destroyed):
         return Loss.POWER
     if claim is Claim.ALL_IDS_NEW and was_destroyed:
         has_intact = any(promise.record not in destroyed[one] for one in election.passed_over)
+        has_intact |= promise.record in election.barred_records
         return Loss.ALL_IDS_NEW_BESIDE_INTACT if has_intact else Loss.ALL_IDS_NEW
     if promise.acks == "1":
         return _explain_tail(promise, election)

@@ -55,6 +55,8 @@ class Election(NamedTuple):
     is_wait_waived: bool
     """Whether the old leader shows a sign, and the new one joined the ISR under another controller or leader."""
     joined_by_stale_request: bool
+    barred_records: set
+    """The records of the running replicas that only their new ids have kept from an unclean election."""
 
 
 class Referee:
@@ -169,6 +171,8 @@ class Referee:
             raise ViolationError("a demoted broker was elected instead of a healthy one")
         joined_at = self.joined_at[leader]
         is_earlier_join = self.joined_under[leader] != (self.world.controller.epoch, self.row.leader)
+        barred = (self.new_ids & metadata.active.keys()) - {leader} if self.world.setup.unclean else ()
+        barred_logs = [self.world.brokers[one].replicas[row.partition].log for one in barred]
         election = Election(
             row.leader_epoch,
             leader,
@@ -178,6 +182,7 @@ class Referee:
             is_overdue=self.world.now - joined_at >= CATCH_UP_S and self.leader_hindered_at > joined_at,
             is_wait_waived=is_earlier_join and self.row.leader in metadata.signs,
             joined_by_stale_request=leader in self.stale_joins,
+            barred_records=set().union(*barred_logs),
         )
         self.elections.append(election)
         return claim
