@@ -82,3 +82,8 @@ def test_nodes_differ_in_their_settings_only_if_their_policies_mean_something_el
     reworded = WITH_RETENTION.replace("30d", "720h").replace('"payments.*", "_schemas"', '"_schemas", "payments.*"')
     assert hash_of(WITH_RETENTION) == hash_of(reworded)
     assert hash_of(WITH_RETENTION) != hash_of(WITH_RETENTION.replace("30d", "31d"))
+
+
+def test_a_message_may_name_a_secret_property():
+    message = "Use the sasl.jaas.config of the platform team."
+    assert policies_of(f'{START}protected = true\nmessage = "{message}"\n')[1].message == message

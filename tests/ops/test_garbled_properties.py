@@ -10,6 +10,7 @@ from yakt.storage.properties import parse
     "line",
     [
         "port=9092",
+        "ssl.key.location=/etc/PRIVATE-KEY-2.pem",
         "config.providers.passwords.class=a.FileConfigProvider",
         "config.providers.db.password-file.param.allowed.paths=/etc",
         "config.providers.client.secrets.class=a.FileConfigProvider",

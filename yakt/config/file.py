@@ -263,7 +263,8 @@ def _without_secrets(value: object) -> object:
         case list():
             return [_without_secrets(item) for item in value]
         case dict():
-            return {key: _without_secrets(item) for key, item in value.items()}
+            # The message of a topic policy is prose for clients, which may well name a secret property.
+            return {key: item if key == "message" else _without_secrets(item) for key, item in value.items()}
     return value
 
 

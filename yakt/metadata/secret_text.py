@@ -26,7 +26,8 @@ _CERTAIN_STARTS = (
     rf"\.{SECRET_WORD}(?:\.[a-z]++){{0,5}}\s*+=",
     # The name has run into its value, so the equals sign is a part of the secret.
     rf"\.{SECRET_WORD}(?!(?:\.[a-z]++){{0,5}}\s*+=)(?=[\w.]{{1,50}}\s*+=)",
-    PRIVATE_KEY,
+    # A file may be named PRIVATE-KEY-1.pem, so the label needs more of its PEM header.
+    rf"{PRIVATE_KEY}--|BEGIN.{{0,20}}{PRIVATE_KEY}",
 )
 JOINED_SECRET = "|".join(
     (
@@ -39,6 +40,7 @@ JOINED_SECRET = "|".join(
 """A pattern for a secret setting within the value of another."""
 _POSSIBLE_STARTS = (
     *_CERTAIN_STARTS,
+    PRIVATE_KEY,
     JOINED_SECRET,
     # The equals sign is missing, unless a file is named after the property.
     rf"(?<!/){SECRET_KEY}(?=[^.=}}])(?![\w.-]{{0,50}}\.(?:pem|jks|p12|key)$)",
