@@ -125,7 +125,7 @@ def _choices(nodes: Mapping[int, NodeProfile]) -> Iterator[Finding]:
         [node for node, profile in nodes.items() if not profile.demotes_brokers],
         Note.DEMOTION_OFF,
         "no automatic demotion",
-        "A hung broker keeps its leaderships.",
+        "A degraded broker keeps its leaderships.",
         f"Consider {_toml(recommended.DEMOTION)} in [controller], which can lose records with acks=1.",
     )
     policy = ", ".join(map(_toml, recommended.INTERNAL_TOPICS_POLICY))
