@@ -58,6 +58,11 @@ def test_a_value_beyond_the_limits_of_groups_is_refused_in_kafkas_words(key, val
     assert refused.value.message.startswith(f"{key} must be {allowed}. The value given is {value}.")
 
 
+def test_an_unknown_assignor_is_refused_in_kafkas_words():
+    with pytest.raises(RefusedError, match="'own' is not a registered task assignor"):
+        run(having(), "CONFIG SET group/g streams.assignor.name=own")
+
+
 def test_a_lower_limit_applies_too():
     with pytest.raises(RefusedError, match="45000 to 50000"):
         run(

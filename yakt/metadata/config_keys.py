@@ -122,7 +122,10 @@ def _streams_assignor(value: str, properties: Mapping[str, str] = _NONE) -> str 
     if any("." in one for one in assignors):
         return None  # Only Java can ask a class for its name.
     wrong = one_of(*assignors)(value)
-    return wrong and f"{wrong}{_other_property(STREAMS_ASSIGNORS)}"
+    if wrong is None:
+        return None
+    shown = start_without_secrets(value, 100)
+    return f"'{shown}' is not a registered task assignor. {wrong}{_other_property(STREAMS_ASSIGNORS)}"
 
 
 def _other_property(name: str) -> str:
