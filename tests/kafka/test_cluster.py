@@ -196,6 +196,14 @@ async def test_update_features_raises_the_kraft_version(server: KafkaServer) -> 
     assert (await client.ask(apis.UPDATE_FEATURES, 2, down)).error_code == 95
 
 
+async def test_one_invalid_level_is_said_to_fail_all_features(server):
+    client = await server.connect()
+    updates = (wire.FeatureUpdate("metadata.version", 22), wire.FeatureUpdate("group.version", 9))
+    refused = await client.ask(apis.UPDATE_FEATURES, 2, wire.UpdateFeaturesRequest(60000, updates))
+    assert refused.error_message.startswith("The update failed for all features")
+    assert "had an error: Invalid update version 9 for feature group.version." in refused.error_message
+
+
 async def test_a_partition_named_many_times_is_not_described(server: KafkaServer) -> None:
     """With a thousand observers, 25,000 descriptions would be gigabytes. Kafka refuses it with the same error."""
     client = await server.connect()

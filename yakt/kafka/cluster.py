@@ -173,7 +173,11 @@ def update_features(request: wire.UpdateFeaturesRequest, context: RequestContext
     def respond(results: Sequence[Result]) -> wire.UpdateFeaturesResponse:
         [result] = results
         if isinstance(result, RefusedError):
-            return wire.UpdateFeaturesResponse(error_code=error_of(result), error_message=message_of(result))
+            message = message_of(result)
+            if result.code == "INVALID_UPDATE_VERSION":
+                # Kafka's tool prints the message for each feature of the request, including the valid ones.
+                message = f"The update failed for all features since the following feature had an error: {message}"
+            return wire.UpdateFeaturesResponse(error_code=error_of(result), error_message=message)
         if context.version >= RESULTS_UNTIL:
             return wire.UpdateFeaturesResponse()
         return wire.UpdateFeaturesResponse(
