@@ -75,7 +75,7 @@ def test_a_resumed_run_reports_earlier_failures_and_missing_methods(tmp_path):
 @pytest.mark.parametrize("release", [file.stem for file in sorted(KNOWN.glob("*.toml"))])
 def test_each_entry_names_one_test_with_a_reason_and_its_failures(release):
     for name, entry in load_known(release).items():
-        assert re.fullmatch(r"[\w.]+#\w+(\[\d+\])?", name)
+        assert re.fullmatch(r"[\w.]+(\$\w+)?#\w+(\[\d+\])?", name)  # Java puts $ before a nested class.
         assert entry.reason
         assert entry.failures
 
