@@ -27,7 +27,7 @@ from yakt.queries.explain import type_
 from yakt.queries.quorum_outlook import tolerance
 
 _WHOLE_HEALTH_S = 4.5
-"""HEALTH leaves out the state of the voters rather than run into the default timeout on a long link."""
+"""HEALTH reports the voters' state as unknown rather than run into the default timeout on a long link."""
 HEALTH_S = 1.0
 """How long the commands about the quorum wait for the leader."""
 LOG_READ_BYTES = 64 * 1024
@@ -105,13 +105,16 @@ async def show_health(view: LogView, *, as_voter: bool) -> Answer:
         reasons.append(Reason(ReasonCode.READS_UNCONFIRMED, text))
 
     reports = None
-    if not reasons:
-        with trio.move_on_at(deadline):
+    with trio.move_on_at(deadline) as limit:
+        if not reasons:
             reports = await view.voter_reports()
     tolerates, problems = tolerance(reports) if reports else (None, [])
     if as_voter:
         reasons.append(Reason(ReasonCode.READ_ONLY, "this node is read-only and is not a voter"))
     problems += [*view.findings(), *view.strain()]
+    if limit.cancelled_caught and all(problem.code != ReasonCode.QUORUM_UNKNOWN for problem in problems):
+        text = f"the health of the voters is unknown: the leader has not described them within {_WHOLE_HEALTH_S:g} s"
+        problems.append(Reason(ReasonCode.QUORUM_UNKNOWN, text))
     is_ready = not reasons and (view.is_live or all(finding.harm != "incomplete" for finding in view.findings()))
     return Answer(health_pairs(reasons + problems, ready=is_ready, tolerates=tolerates, read_only=True))
 

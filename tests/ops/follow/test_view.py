@@ -9,6 +9,7 @@ import trio
 from tests.ops.follow.scripted_controller import ScriptedController, log_of
 from tests.storage.fake_files import FakeFiles
 from yakt.kafka import apis
+from yakt.metadata.request import Options
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.admin import show_health
 from yakt.node.assembly import build_driver, keep_driving
@@ -88,3 +89,17 @@ async def test_a_silent_leader_is_still_reported(distant, within_s):
     connection.round_trip_s = 1000
     with trio.fail_after(within_s):
         assert "reads_unconfirmed" in str((await show_health(view, as_voter=False)).pairs)
+
+
+@pytest.mark.parametrize("round_trip_s", [0.5, 0.75, 0.9])
+async def test_health_says_once_that_it_had_no_time_to_learn_about_the_voters(distant):
+    view, _ = distant
+
+    async def probe():
+        assert (await show_health(view, as_voter=False)).pairs.get("codes") == ["quorum_unknown"]
+
+    async with trio.open_nursery() as probes:
+        probes.start_soon(view.confirm, Options())  # The first probes have to wait for this read.
+        for _ in range(30):
+            await trio.sleep(0.13)
+            probes.start_soon(probe)
