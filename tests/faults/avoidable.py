@@ -4,7 +4,7 @@ A second is *avoidable* if a quorum and min ISR replicas of the partition were r
 was still starting. Leaders and ISRs do not matter here, because a controller must not excuse itself by its decisions.
 So even a perfect controller has avoidable seconds, such as those in which a timeout runs.
 
-A broker starts until it is unfenced. A controller that is slow to unfence it therefore shows only in all seconds.
+A broker counts as starting until it is unfenced. So a late unfencing adds to the total, but not to these seconds.
 """
 
 import itertools

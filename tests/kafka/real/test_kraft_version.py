@@ -90,8 +90,10 @@ def test_a_broker_with_bootstrap_servers_and_the_tools_of_its_release(
         assert "was upgraded to 21" in tools("features", *server, "upgrade", "--feature", "metadata.version=21")
         refused = tools.run("features", *server, "upgrade", "--feature", "nosuch=1")
         assert refused.status == 1
-        assert "Could not upgrade nosuch to 1. The update failed for all features" in refused.out
-        assert "Invalid update version 1 for feature nosuch." in refused.out
+        assert (
+            "Could not upgrade nosuch to 1. The update failed for all features since the following feature had an "
+            "error: Invalid update version 1 for feature nosuch."
+        ) in refused.out
 
 
 def check_status(result: str, leader: int, voters: list[int]) -> None:

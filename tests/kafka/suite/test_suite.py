@@ -58,6 +58,12 @@ BUGS = {
         " and member != failed",
         "",
     ),
+    "BootstrapControllersIntegrationTest#testUpdateFeatures": (
+        "kafka/cluster.py",  # The response is right, but the node logs a traceback.
+        "        changes = []\n",
+        "        changes = []\n        try:\n            1 / 0\n        except ZeroDivisionError as exc:\n"
+        "            from yakt.logger import logger\n            logger.error('a bug', exc_info=exc)\n",
+    ),
 }
 """By a test that must catch it: the file of a deliberate bug, the right code, and the wrong code."""
 
