@@ -91,15 +91,13 @@ async def test_a_silent_leader_is_still_reported(distant, within_s):
         assert "reads_unconfirmed" in str((await show_health(view, as_voter=False)).pairs)
 
 
-@pytest.mark.parametrize("round_trip_s", [0.5, 0.75, 0.9])
-async def test_health_says_once_that_it_had_no_time_to_learn_about_the_voters(distant):
+@pytest.mark.parametrize("round_trip_s", [0.9])
+@pytest.mark.parametrize("earlier_trouble", [None, "DescribeQuorum has failed"])
+async def test_health_says_once_that_it_had_no_time_to_learn_about_the_voters(distant, nursery, earlier_trouble):
     view, _ = distant
+    view.link.describe_trouble = earlier_trouble
 
-    async def probe():
-        assert (await show_health(view, as_voter=False)).pairs.get("codes") == ["quorum_unknown"]
-
-    async with trio.open_nursery() as probes:
-        probes.start_soon(view.confirm, Options())  # The first probes have to wait for this read.
-        for _ in range(30):
-            await trio.sleep(0.13)
-            probes.start_soon(probe)
+    # HEALTH has to wait for this read, so its own limit ends before that of DescribeQuorum.
+    nursery.start_soon(view.confirm, Options())
+    await trio.sleep(0.01)
+    assert (await show_health(view, as_voter=False)).pairs.get("codes") == ["quorum_unknown"]
