@@ -39,4 +39,4 @@ def test_a_command_at_a_terminal_and_completion_import_no_slow_package():
         "print(*sys.modules)"
     )
     imported = subprocess.check_output([sys.executable, "-c", code], text=True).split()
-    assert not {"attr", "rich.console", "trio"}.intersection(imported)
+    assert not {"attr", "hashlib", "rich.console", "trio"}.intersection(imported)

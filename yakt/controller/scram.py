@@ -7,7 +7,8 @@ from yakt.errors import RefusedError
 from yakt.image.state import State
 from yakt.metadata.commands import DeleteScramCredentials, SetScramCredential, UpsertScramCredential
 from yakt.metadata.records import Record, RemoveUserScramCredentialRecord
-from yakt.metadata.scram import SCRAM_MECHANISMS, check_credential, credential_of, derive_credential, no_credential
+from yakt.metadata.scram import check_credential, credential_of, derive_credential, no_credential
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 
 TURN_ITERATIONS_MAX = 65_536
 """The limit on hash iterations for all passwords in one turn: about 40 ms, during which no other client is served."""

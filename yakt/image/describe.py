@@ -26,7 +26,7 @@ from yakt.metadata.rows import (
     TopicRow,
     entity_name,
 )
-from yakt.metadata.scram import SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 
 
 def broker(row: BrokerRow) -> Pairs:

@@ -11,7 +11,7 @@ from yakt.metadata import errors
 from yakt.metadata.entities import Entity
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.rows import ENTITY_KINDS, BrokerRow, ConfigKey, PartitionRow, TopicRow
-from yakt.metadata.scram import SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 
 RESOURCE_TYPES = {kind: number for number, kind in ENTITY_KINDS.items()}
 SUGGESTION_TOPICS_MAX = 2000

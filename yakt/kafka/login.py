@@ -19,7 +19,7 @@ from yakt.kafka.messages import connections as wire
 from yakt.kafka.plan import error_response, refusal
 from yakt.kafka.sasl import PLAIN, ScramExchange, read_client_first, read_plain
 from yakt.metadata.records import UserScramCredentialRecord
-from yakt.metadata.scram import SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 from yakt.node.interface import ScramChallenge
 
 _SCRAM_NUMBERS = {name: number for number, name in SCRAM_MECHANISMS.items()}

@@ -15,7 +15,7 @@ from yakt.errors import RefusedError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.plan import refusal
 from yakt.metadata.records import UserScramCredentialRecord
-from yakt.metadata.scram import HASHES
+from yakt.metadata.scram_mechanisms import HASHES
 
 PLAIN = "PLAIN"
 

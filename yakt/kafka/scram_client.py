@@ -5,7 +5,8 @@ import hashlib
 import hmac
 import re
 
-from yakt.metadata.scram import HASHES, ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_MECHANISMS, stored_key_of
+from yakt.metadata.scram import stored_key_of
+from yakt.metadata.scram_mechanisms import HASHES, ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_MECHANISMS
 
 _NUMBERS = {name: number for number, name in SCRAM_MECHANISMS.items()}
 _CHALLENGE = re.compile(rb"r=([^,]+),s=([^,]+),i=([0-9]{1,9})(,.*)?")

@@ -1,7 +1,5 @@
 """Log directories of brokers (KIP-858): the ids that Kafka reserves, and the id for a broker without a process."""
 
-import hashlib
-
 from yakt.ids import ZERO_UUID, Uuid
 
 MIGRATING = ZERO_UUID
@@ -24,6 +22,8 @@ def directory_of_broker(cluster_id: str, broker_id: int) -> Uuid:
 
     The id has the form of a random (version 4) uuid whose text does not start with `-`, as Kafka's own ids.
     """
+    import hashlib  # It loads OpenSSL, and commands at a terminal need only the constants of this module.
+
     made = bytearray(hashlib.sha256(f"yakt log directory\0{cluster_id}\0{broker_id}".encode()).digest()[:16])
     made[6] = made[6] & 0x0F | 0x40
     made[8] = made[8] & 0x3F | 0x80

@@ -1,4 +1,4 @@
-"""SCRAM credentials as values: the mechanisms, and the checks that need no state (KIP-554)."""
+"""SCRAM credentials as values: their keys, and the checks that need no state (KIP-554)."""
 
 import hashlib
 import hmac
@@ -8,13 +8,8 @@ from yakt.metadata import errors
 from yakt.metadata.commands import DeleteScramCredentials, SetScramCredential, UpsertScramCredential
 from yakt.metadata.limits import is_too_long
 from yakt.metadata.records import UserScramCredentialRecord
+from yakt.metadata.scram_mechanisms import HASHES, ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_MECHANISMS
 from yakt.wire.schema import STRING_SIZE_MAX
-
-SCRAM_MECHANISMS = {1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
-"""Names of the mechanisms by Kafka's number."""
-HASHES = {1: "sha256", 2: "sha512"}
-"""The hash function of each mechanism, by Kafka's number."""
-ITERATIONS_MIN, ITERATIONS_MAX = 4096, 16_384
 
 
 def stored_key_of(salted_password: bytes, mechanism: int) -> bytes:

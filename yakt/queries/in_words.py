@@ -17,7 +17,7 @@ from yakt.metadata.records import (
 )
 from yakt.metadata.redaction import shown_value
 from yakt.metadata.rows import BROKER_CONFIG, RECOVERING, BrokerRow, PartitionRow, entity_name
-from yakt.metadata.scram import SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 
 
 def in_words(change: Change) -> str:

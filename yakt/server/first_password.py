@@ -16,7 +16,8 @@ from yakt.metadata.answers import Answer
 from yakt.metadata.commands import SetScramCredential
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import THIS_NODE, Options, Request
-from yakt.metadata.scram import ITERATIONS_MIN, derive_credential
+from yakt.metadata.scram import derive_credential
+from yakt.metadata.scram_mechanisms import ITERATIONS_MIN
 from yakt.node.service import NodeService
 
 PAUSE_S = 1.0

@@ -36,7 +36,7 @@ from yakt.lab.dev.forks import Fork, open_forks
 from yakt.lab.dev.processes import ProcessError, first_exception
 from yakt.lab.sessions.orders import Action, Order, OrderError
 from yakt.metadata.rows import PartitionRow
-from yakt.metadata.scram import SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 from yakt.terminal import open_ending_signals
 
 PARENT_S = 0.2

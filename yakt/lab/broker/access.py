@@ -15,7 +15,8 @@ from yakt.kafka.sasl import failed
 from yakt.lab.broker.controller import ANONYMOUS, Controller
 from yakt.lab.broker.options import BrokerListener, listeners_for
 from yakt.metadata.records import UserScramCredentialRecord
-from yakt.metadata.scram import ITERATIONS_MIN, SCRAM_MECHANISMS, is_password
+from yakt.metadata.scram import is_password
+from yakt.metadata.scram_mechanisms import ITERATIONS_MIN, SCRAM_MECHANISMS
 from yakt.node.interface import ScramChallenge
 
 

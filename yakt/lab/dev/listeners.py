@@ -15,7 +15,7 @@ from yakt.lab.broker.limits import MECHANISMS
 from yakt.lab.broker.options import BrokerListener, listener_ports, listeners_for
 from yakt.lab.dev.client_config import client_config
 from yakt.lab.dev.secure import ADMIN, SOMEBODY, password_of, simulated_certificate, write_private
-from yakt.metadata.scram import SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 from yakt.net.address import Address
 
 USERS = (ADMIN, SOMEBODY)

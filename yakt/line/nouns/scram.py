@@ -5,7 +5,7 @@ from yakt.line.common_options import FULL
 from yakt.line.registry import Argument, CommandSpec, Example, Option
 from yakt.metadata.commands import DeleteScramCredentials, SetScramCredential
 from yakt.metadata.queries import ListScramCredentials
-from yakt.metadata.scram import ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_MECHANISMS
 
 _MECHANISM = Choice.of_numbers({name: number for number, name in SCRAM_MECHANISMS.items()})
 _DEFAULT_MECHANISM = 1

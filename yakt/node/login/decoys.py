@@ -14,7 +14,7 @@ from bisect import bisect_left
 
 from yakt.image.image import MetadataImage
 from yakt.metadata.records import UserScramCredentialRecord
-from yakt.metadata.scram import ITERATIONS_MIN
+from yakt.metadata.scram_mechanisms import ITERATIONS_MIN
 
 _BASE_36 = b"0123456789abcdefghijklmnopqrstuvwxyz"
 """Kafka's tools generate salts as numbers in base 36."""

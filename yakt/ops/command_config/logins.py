@@ -6,7 +6,7 @@ from yakt.kafka.client import Login, SaslUser
 from yakt.kafka.jaas import jaas_options
 from yakt.kafka.sasl import PLAIN
 from yakt.logger import logger
-from yakt.metadata.scram import SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 from yakt.ops.command_config.jaas_file import JAAS_FILE, client_options, jaas_path, shown_path
 from yakt.ops.command_config.kerberos import GSSAPI, kerberos_login
 from yakt.ops.command_config.oauth import OAUTHBEARER, oauth_login

@@ -14,7 +14,8 @@ from yakt.image.image import MetadataImage
 from yakt.image.lookups import scram_credentials
 from yakt.metadata.permissions import on_cluster
 from yakt.metadata.rows import BROKER_CONFIG, PROTOCOLS
-from yakt.metadata.scram import SCRAM_MECHANISMS, is_password
+from yakt.metadata.scram import is_password
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 from yakt.ops.setup.kafka_properties import ANONYMOUS, Translation
 from yakt.ops.setup.property_advice import IN_A_COPY
 
