@@ -145,6 +145,7 @@ def configuration() -> str:
 # --- cli.md -----------------------------------------------------------------------------------------------------------
 
 Row = tuple[str, str]
+LONG_MEANING = 80  # characters
 
 VARIABLES = {
     "YAKT_SERVER": f"The nodes that clients connect to, like `--server`. The default is `{DEFAULT_SERVERS}`.",
@@ -189,15 +190,28 @@ def _common_options() -> list[Row]:
     return rows + [_row(roll._option_string_actions[flag]) for flag in ("--bootstrap-server", "--command-config")]
 
 
-def _arguments(actions: Sequence[argparse.Action], common: Sequence[Row]) -> Iterator[str]:
+def _explained_once(row: Row, command: str, first_command: dict[Row, str]) -> Row:
+    """A long row that an earlier command has too refers to that command."""
+    form, meaning = row
+    first = first_command.setdefault(row, command)
+    if first == command or len(meaning) < LONG_MEANING:
+        return row
+    return form, f"as for [{first}](#{first.replace(' ', '-')})"
+
+
+def _arguments(
+    command: str, actions: Sequence[argparse.Action], common: Sequence[Row], first_command: dict[Row, str]
+) -> Iterator[str]:
     """A table of a command's own arguments, and the names of its common options."""
     if rows := [_row(action) for action in actions if _row(action) not in common]:
-        yield _table(("argument", "meaning"), rows)
+        yield _table(("argument", "meaning"), [_explained_once(row, command, first_command) for row in rows])
     if flags := [f"`{action.option_strings[0]}`" for action in actions if _row(action) in common]:
         yield f"[Common options](#options-of-the-commands-for-a-cluster): {', '.join(flags)}."
 
 
-def _sections(parser: argparse.ArgumentParser, common: Sequence[Row], summary: str = "") -> Iterator[str]:
+def _sections(
+    parser: argparse.ArgumentParser, common: Sequence[Row], first_command: dict[Row, str], summary: str = ""
+) -> Iterator[str]:
     """The section of a command, and those of the commands below it."""
     below = [action for action in parser._actions if isinstance(action, argparse._SubParsersAction)]
     own = [one for one in parser._actions if one not in below and one.dest != "help" and one.help != argparse.SUPPRESS]
@@ -206,13 +220,13 @@ def _sections(parser: argparse.ArgumentParser, common: Sequence[Row], summary: s
     yield " ".join((parser.description or _sentence(summary)).split())
     if own:
         yield f"`{words}{' [OPTION …]' if any(one.option_strings for one in own) else ''}`"
-        yield from _arguments(own, common)
+        yield from _arguments(parser.prog, own, common, first_command)
     if parser.epilog:
         yield f"```text\n{parser.epilog.strip()}\n```"
     for action in below:
         summaries = {one.dest: one.help or "" for one in action._choices_actions}
         for name, child in action.choices.items():
-            yield from _sections(child, common, summaries.get(name, ""))
+            yield from _sections(child, common, first_command, summaries.get(name, ""))
 
 
 def _row(action: argparse.Action) -> Row:
@@ -230,6 +244,8 @@ def cli() -> str:
     page = (Path(__file__).parents[2] / "docs" / "cli.md").read_text(encoding="utf-8")
     guide = page[: page.index("\n## Reference\n")]
     options = _common_options()
+    parsers = [load_subcommand(name, one)[1] for name, one in SUBCOMMANDS.items()]
+    first_command: dict[Row, str] = {}
     parts = (
         f"{guide}\n## Reference",
         MADE,
@@ -244,7 +260,7 @@ def cli() -> str:
         _table(("option", "meaning"), options),
         "Of these commands, only `check` and [some reads](whatif.md#ask-the-brokers-directly) take the last two.\n"
         "Each subcommand below names the options of this table that it takes.",
-        *(part for name, one in SUBCOMMANDS.items() for part in _sections(load_subcommand(name, one)[1], options)),
+        *(part for parser in parsers for part in _sections(parser, options, first_command)),
     )
     return "\n\n".join(filter(None, parts)) + "\n"
 
