@@ -11,6 +11,7 @@ import select
 import signal
 import socket
 import sys
+from contextlib import contextmanager
 from importlib import import_module
 
 import trio
@@ -33,13 +34,36 @@ def fork_on_request(control):
             return json.loads(request), descriptors[0]
         os.close(descriptors[0])
         control.send(b"%d" % pid)
-        child = os.pidfd_open(pid)
-        if control in select.select([control, child], [], [])[0]:
-            os.kill(pid, signal.SIGKILL)
-            os.waitpid(pid, 0)
-            sys.exit()
-        os.close(child)
-        control.send(b"%d" % os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+        control.send(b"%d" % wait_for_child(pid, control))
+
+
+def wait_for_child(pid, control):
+    """Return the child's exit status. If the socket is closed first, kill the child and exit."""
+    with child_signals() as signals:
+        while True:
+            ended, status = os.waitpid(pid, os.WNOHANG)
+            if ended:
+                return os.waitstatus_to_exitcode(status)
+            if control in select.select([control, signals], [], [])[0]:
+                os.kill(pid, signal.SIGKILL)
+                os.waitpid(pid, 0)
+                sys.exit()
+            signals.recv(1)
+
+
+@contextmanager
+def child_signals():
+    """A socket that gets a byte for each SIGCHLD. Some builds of Python, such as conda-forge's, lack `pidfd_open`."""
+    reading, writing = socket.socketpair()
+    writing.setblocking(False)
+    with reading, writing:
+        signal.set_wakeup_fd(writing.fileno())
+        signal.signal(signal.SIGCHLD, lambda *_: None)
+        try:
+            yield reading
+        finally:  # The next child must inherit neither setting.
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+            signal.set_wakeup_fd(-1)
 
 
 def run(request, output):
