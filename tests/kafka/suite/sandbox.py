@@ -51,8 +51,10 @@ def main():
     prepare_namespaces()
     listener = socket.create_server(("127.0.0.1", PORT))
     # Some tests provoke errors with read-only files, to which root could otherwise write.
-    java = subprocess.Popen(["setpriv", "--bounding-set=-dac_override", "--inh-caps=-dac_override", *sys.argv[1:]])
-    java_ended = os.pidfd_open(java.pid)
+    java = ["setpriv", "--bounding-set=-dac_override", "--inh-caps=-dac_override", *sys.argv[1:]]
+    java_ended, held_by_java = os.pipe()  # Some builds of Python lack `pidfd_open`.
+    subprocess.Popen(java, pass_fds=[held_by_java])
+    os.close(held_by_java)
 
     for module in MODULES:
         import_module(f"yakt.{module}")
