@@ -131,7 +131,8 @@ _DEFAULT_LISTEN = {
 
 _FIRST_ACL_LOCKS_OUT = (
     "first_monitoring_user cannot be combined with allow_without_acl = true, because its ACL would lock out the "
-    "brokers that are not super users. Remove first_monitoring_user: every user may describe a cluster without ACLs"
+    "brokers that are not super users. Remove first_monitoring_user. If the cluster has already run, that ACL stays "
+    "in its log, so the brokers need their own ACLs"
 )
 _NO_KAFKA_LISTENER = "1 needs the table [kafka], whose address is stored in the log for brokers"
 

@@ -190,7 +190,7 @@ at a pod that cannot start. settings.json has the type and the limits of each ke
   {{- fail "settings.access.first_user and first_password_file must be set together: set logins.secretName and logins.admin instead" -}}
 {{- end -}}
 {{- if and (.access).first_monitoring_user (.access).allow_without_acl -}}
-  {{- fail "settings.access.first_monitoring_user cannot be combined with allow_without_acl, because its ACL would lock out the brokers that are not super users: remove first_monitoring_user" -}}
+  {{- fail "settings.access.first_monitoring_user cannot be combined with allow_without_acl, because its ACL would lock out the brokers that are not super users: remove first_monitoring_user. If the cluster has already run, that ACL stays in its log, so the brokers need their own ACLs" -}}
 {{- end -}}
 {{- end -}}
 
