@@ -170,3 +170,10 @@ def test_a_password_after_the_user_is_not_repeated_if_the_command_is_wrong_too(m
 def test_a_mistyped_command_after_the_user_is_not_taken_for_a_password(monkeypatch, line):
     monkeypatch.delenv("YAKT_PASSWORD", raising=False)
     assert read_command(line.format("--user bob").split()).line.split() == line.format("").split()
+
+
+def test_a_wrong_argument_that_may_be_a_password_is_passed_on_once_the_user_comes_last(monkeypatch):
+    monkeypatch.delenv("YAKT_PASSWORD", raising=False)
+    with pytest.raises(ValueError, match="put --user NAME last"):
+        read_command(["config", "get", "--user", "bob", "orders"])
+    assert read_command(["config", "get", "orders", "--user", "bob"]).line.split() == ["config", "get", "orders"]

@@ -32,6 +32,13 @@ def test_a_joined_password_is_refused_even_without_its_equals_sign():
         check_separation("broker", {"listener.name.x.ssl.keystore.location": WITHOUT_EQUALS_SIGN})
 
 
+def test_the_word_password_is_accepted_within_a_stores_path_but_not_after_it():
+    key = "listener.name.x.ssl.keystore.location"
+    check_separation("broker", {key: "/etc/my password store/a.jks"})
+    with pytest.raises(RefusedError, match="seems to contain a password"):
+        check_separation("broker", {key: "/etc/a.jks password S3/CRET"})
+
+
 def test_ordinary_values_are_shown_without_a_search():
     defaults = [key.default for key in TOPIC_KEYS.values() if key.is_shown]
     values = [*defaults, "0:11,0:12, 1:11", "*", "compact,delete"]

@@ -79,7 +79,7 @@ def _refuse_password_after_user(words: Sequence[str], items: Sequence[str]) -> N
     if any(map(is_command, without_password)) or is_repeated_as_unknown(suspect, items):
         raise ValueError(
             "the word after --user NAME does not fit the command. If it is the password, leave it out to be asked for "
-            "it, or set YAKT_PASSWORD"
+            "it, or set YAKT_PASSWORD. Otherwise, put --user NAME last to see what is wrong"
         )
 
 

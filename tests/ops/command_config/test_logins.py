@@ -100,7 +100,24 @@ def test_values_in_kafka_opts_are_used_as_given_even_if_they_look_like_further_o
 
 
 @pytest.mark.parametrize(("name", "mechanism"), [("auth.login.config", "PLAIN"), ("krb5.conf", "GSSAPI")])
-def test_a_password_that_a_path_has_swallowed_is_not_shown(monkeypatch, name, mechanism):
-    monkeypatch.setenv("KAFKA_OPTS", f"-Djava.security.{name}=a.conf,-Djavax.net.ssl.keyStorePassword=hunter2")
+@pytest.mark.parametrize("key", ["javax.net.ssl.keyStorePassword", "trust-store-password"])
+def test_a_password_that_a_path_has_swallowed_is_not_shown(monkeypatch, name, mechanism, key):
+    monkeypatch.setenv("KAFKA_OPTS", f"-Djava.security.{name}=a.conf,-D{key}=hunter2")
     with pytest.raises(ValueError, match=r"a.conf,-D\[redacted\] .*cannot be read"):
         login_of({"sasl.mechanism": mechanism})
+
+
+@pytest.mark.parametrize("key", ["password", "trust-store-password"])
+@pytest.mark.parametrize("form", ["-Duser=bob,-D{}=hunter2", "'-Duser=bob -D{}=hunter2'"])
+def test_a_password_that_a_users_name_has_swallowed_is_not_shown(file, monkeypatch, form, key):
+    file.write_text('KafkaClient { a.PlainLoginModule required username="${user}" password="${user}"; };')
+    monkeypatch.setenv("KAFKA_OPTS", form.format(key), prepend=" ")
+    login = login_of(PLAIN)
+    assert str(login).endswith("-D[redacted]")
+    assert login.password.endswith("=hunter2")
+
+
+def test_a_users_name_that_only_resembles_an_option_is_used_as_given(file, monkeypatch):
+    file.write_text('KafkaClient { a.PlainLoginModule required username="${user}" password=pw; };')
+    monkeypatch.setenv("KAFKA_OPTS", "-Duser=app-Db-secrets", prepend=" ")
+    assert login_of(PLAIN) == SaslUser("PLAIN", "app-Db-secrets", "pw")

@@ -25,8 +25,10 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-_NEXT_SECRET = re.compile(rf"(?s)(?<=-D)(?![\w.]*jaas(?:\.conf)?\Z)[\w.]*{SECRET_WORD}.*")
+_NEXT_SECRET = re.compile(rf"(?s)(?<=-D)(?![\w.-]*jaas(?:\.conf)?\Z)[\w.-]*{SECRET_WORD}.*")
 """With a comma, or with quotes around several options, a path swallows the password that follows it."""
+_NEXT_SECRET_OPTION = re.compile(rf"(?s)(?<=[,;\s]-D)[\w.-]*{SECRET_WORD}[\w.-]*=.*")
+"""The same, but only if it has the whole form of an option, which no user name or path has."""
 _MODULES = {"PLAIN": "Plain", "SCRAM": "Scram", "GSSAPI": "Krb5", "OAUTHBEARER": "OAuthBearer"}
 
 
@@ -74,7 +76,7 @@ def client_options(path: Path, mechanism: str) -> dict[str, str]:
         raise ValueError(f"the JAAS file {shown_path(path)} of KAFKA_OPTS {problem}") from None
     module = f"{_MODULES[mechanism.partition('-')[0]]}LoginModule"
     words = next((words for words in entries if words[0].endswith(module)), entries[0])
-    return {name: _expanded(value) for name, value in jaas_options(" ".join(words) + ";").items()}
+    return {name: _expanded(name, value) for name, value in jaas_options(" ".join(words) + ";").items()}
 
 
 def _client_entries(text: str) -> Iterator[list[str]]:
@@ -97,10 +99,12 @@ def _client_entries(text: str) -> Iterator[list[str]]:
         raise ValueError(f"ends within its section {_SECTION}: check that the file is complete, and its quotes")
 
 
-def _expanded(value: str) -> str:
+def _expanded(option: str, value: str) -> str:
     """Replace references such as `${user.home}`, as Java does in a JAAS file."""
     known = {"/": "/", "file.separator": "/", "user.home": os.path.expanduser("~"), "user.dir": "."}
     with suppress(KeyError, OSError):  # A container's user may have no name.
         known["user.name"] = getpass.getuser()
     known |= system_properties()
+    if not re.search(SECRET_WORD, option):  # Messages may show this option, as they do the user's name.
+        known = {name: _NEXT_SECRET_OPTION.sub(REDACTED, text) for name, text in known.items()}
     return re.sub(r"\$\{([^${}]*)\}", lambda found: known.get(found[1], found[0]), value)
