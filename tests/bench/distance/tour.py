@@ -121,6 +121,35 @@ async def tour_of_clients(directory, round_trip_ms):
     assert not tour.failures, tour.failures
 
 
+async def tour_of_restores(directory, round_trip_ms):
+    """A restore or a recovery must notice distant voters that still run, and must go ahead once they have stopped."""
+    with ExitStack() as closing:
+        tour = Tour(closing, directory, round_trip_ms)
+        _start_quorum(tour)
+        tour.run("topic create orders")
+        tour.run(f"snapshot save {directory}/backup")
+        _restore_for_kafka(tour)
+
+        _, lost, _ = tour.roles()
+        tour.kill(lost)
+        data = next(tour.home(lost).rglob("meta.properties")).parent
+        config = f"--config {tour.home(lost)}/node.toml"
+        tour.run(f"recover {data} --only-voter --yes {config}", r"nothing was changed: node \d (?!may)", status=1)
+        shutil.rmtree(data)
+        restore = f"snapshot restore {directory}/backup --one-node {config}"
+        tour.run(restore, r"nothing was changed: node \d (?!may)", status=1)
+
+        for node in NODES:
+            tour.kill(node)
+            shutil.rmtree(tour.home(node) / "data", ignore_errors=True)
+        tour.run(restore, r"(?s)\A(?!.*could not check).*This starts lineage")
+        for node in NODES:
+            tour.start_node(node)
+        tour.wait_until_ready(tour.server(lost))
+        tour.run(f"topic show orders --server {tour.server(lost)}")
+    assert not tour.failures, tour.failures
+
+
 async def tour_of_brokers(directory, round_trip_ms):
     """The tools that speak Kafka's protocol, far from simulated brokers. SCRAM over TLS needs the most round trips."""
     with ExitStack() as closing:
@@ -255,6 +284,16 @@ def _copy_the_metadata(tour):
         tour.start_node(damaged)
         tour.wait_until_ready(tour.server(damaged))
         assert "repaired" in tour.log(damaged)
+
+
+def _restore_for_kafka(tour):
+    """This asks the controller listeners, as the migration of combined servers does."""
+    controller = tour.directory / "controller"
+    controller.mkdir()
+    shutil.copy(next(tour.home(1).rglob("meta.properties")), controller)
+    settings = _scram_settings(tour.directory, os.environ["YAKT_CA"], "ops", PASSWORD)
+    line = f"snapshot restore {tour.directory}/backup --kafka {controller} --command-config {settings}"
+    tour.run(line, r"(?s)(a node of YAKt runs at.*){3}")
 
 
 @contextmanager
