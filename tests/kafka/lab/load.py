@@ -59,6 +59,9 @@ def write(
             "client.id": name,
             "enable.idempotence": True,
             "acks": "all",
+            # The manual recommends this. With more, a batch can overtake refused ones when an ISR regains min ISR.
+            # librdkafka then raises its epoch, and sends a batch again that the broker has already stored.
+            "max.in.flight": 1,
             "linger.ms": 5,
             "message.timeout.ms": DELIVERY_TIMEOUT_MS,
             "error_cb": note_error,
