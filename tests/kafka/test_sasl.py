@@ -10,7 +10,8 @@ from yakt.errors import RefusedError
 from yakt.kafka.plan import attempt
 from yakt.kafka.sasl import ScramExchange, read_client_first, read_plain
 from yakt.metadata.records import UserScramCredentialRecord
-from yakt.metadata.scram import HASHES, stored_key_of
+from yakt.metadata.scram import stored_key_of
+from yakt.metadata.scram_mechanisms import HASHES
 
 SERVER_NONCE = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
 CLIENT_FIRST = b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO"

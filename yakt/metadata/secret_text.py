@@ -36,7 +36,7 @@ JOINED_SECRET = "|".join(
         rf"[,;\s][\w.-]{{0,100}}{SECRET_KEY}(?=[^.=:\s])",  # The equals sign is missing.
         r"[,;\s]password:(?!//|SASL_)",  # A listener may have that name.
         r"[,;]password\s",
-        r"\spassword\s(?![\w./-]{1,200}\.(?:pem|jks|p12|key)$)",  # The word may be a part of a store's path.
+        r"\spassword\s(?![\w./-]{1,200}\.(?:pem|jks|p12|pfx)$)",  # The word may be a part of a store's path.
     )
 )
 """A pattern for a secret setting within the value of another."""

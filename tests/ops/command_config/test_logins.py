@@ -108,12 +108,15 @@ def test_a_password_that_a_path_has_swallowed_is_not_shown(monkeypatch, name, me
 
 
 @pytest.mark.parametrize("key", ["password", "trust-store-password"])
-@pytest.mark.parametrize("form", ["-Duser=bob,-D{}=hunter2", "'-Duser=bob -D{}=hunter2'"])
+@pytest.mark.parametrize(
+    "form", ["-Duser=bob,-D{}=hunter2", "'-Duser=bob -D{}=hunter2'", "-Duser=bob-D{}=hunter2", "-Duser=bob,{}=hunter2"]
+)
 def test_a_password_that_a_users_name_has_swallowed_is_not_shown(file, monkeypatch, form, key):
     file.write_text('KafkaClient { a.PlainLoginModule required username="${user}" password="${user}"; };')
     monkeypatch.setenv("KAFKA_OPTS", form.format(key), prepend=" ")
     login = login_of(PLAIN)
-    assert str(login).endswith("-D[redacted]")
+    assert "bob" in str(login)
+    assert "hunter2" not in str(login)
     assert login.password.endswith("=hunter2")
 
 
@@ -121,3 +124,9 @@ def test_a_users_name_that_only_resembles_an_option_is_used_as_given(file, monke
     file.write_text('KafkaClient { a.PlainLoginModule required username="${user}" password=pw; };')
     monkeypatch.setenv("KAFKA_OPTS", "-Duser=app-Db-secrets", prepend=" ")
     assert login_of(PLAIN) == SaslUser("PLAIN", "app-Db-secrets", "pw")
+
+
+def test_a_missing_file_is_named_although_its_path_resembles_an_option(monkeypatch):
+    monkeypatch.setenv("KAFKA_OPTS", "-Djava.security.auth.login.config=kafka-DC1-secrets/jaas.conf")
+    with pytest.raises(ValueError, match=r"kafka-DC1-secrets/jaas\.conf"):
+        login_of(PLAIN)

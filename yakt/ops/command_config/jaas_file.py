@@ -25,10 +25,10 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-_NEXT_SECRET = re.compile(rf"(?s)(?<=-D)(?![\w.-]*jaas(?:\.conf)?\Z)[\w.-]*{SECRET_WORD}.*")
-"""With a comma, or with quotes around several options, a path swallows the password that follows it."""
-_NEXT_SECRET_OPTION = re.compile(rf"(?s)(?<=[,;\s]-D)[\w.-]*{SECRET_WORD}[\w.-]*=.*")
-"""The same, but only if it has the whole form of an option, which no user name or path has."""
+_SECRET_OPTION = re.compile(rf"(?s)(?:(?<=-D)|(?<=[,;\s])(?!-D))[\w.-]*{SECRET_WORD}[\w.-]*=.*")
+"""Without a space, or with quotes around several options, a value swallows the password that follows it."""
+_POSSIBLE_SECRET_OPTION = re.compile(rf"(?s)(?<=-D)(?![\w.]*jaas(?:\.conf)?\Z)[\w.]*{SECRET_WORD}.*")
+"""The same without an equals sign. A working value can look like this, so only messages are cut there."""
 _MODULES = {"PLAIN": "Plain", "SCRAM": "Scram", "GSSAPI": "Krb5", "OAUTHBEARER": "OAuthBearer"}
 
 
@@ -45,7 +45,8 @@ def system_properties() -> dict[str, str]:
 
 def shown_path(path: Path | str) -> str:
     """A path from KAFKA_OPTS for a message, without a password that it may have swallowed. Never open the result."""
-    return _NEXT_SECRET.sub(REDACTED, str(path))
+    shown = _SECRET_OPTION.sub(REDACTED, str(path))
+    return _POSSIBLE_SECRET_OPTION.sub(REDACTED, shown)
 
 
 def warn_of_system_properties(pattern: str, instead: str) -> None:
@@ -106,5 +107,5 @@ def _expanded(option: str, value: str) -> str:
         known["user.name"] = getpass.getuser()
     known |= system_properties()
     if not re.search(SECRET_WORD, option):  # Messages may show this option, as they do the user's name.
-        known = {name: _NEXT_SECRET_OPTION.sub(REDACTED, text) for name, text in known.items()}
+        known = {name: _SECRET_OPTION.sub(REDACTED, text) for name, text in known.items()}
     return re.sub(r"\$\{([^${}]*)\}", lambda found: known.get(found[1], found[0]), value)
