@@ -160,6 +160,25 @@ def test_with_unclean_elections_any_running_replica_with_the_record_counts_as_pa
     assert result.losses[Loss.ALL_IDS_NEW_BESIDE_INTACT, "all"] == 1
 
 
+def test_when_all_ids_are_new_either_choice_of_leader_can_lose_what_the_other_keeps():
+    """The controller gets the same requests in both histories, because it cannot see which disk is the empty one."""
+    text = "replicas=2 elr=1: kill 11, {} 11, stop 12, {} 12, kill 12, fence 12, fence 11"
+    empty_follower = parse_history(text.format("new_id", "wipe"))
+    assert judge(empty_follower).losses[Loss.ALL_IDS_NEW_BESIDE_INTACT, "all"] == 1
+    assert lost_on_kafka(empty_follower)["all"] == 0
+
+    empty_leader = parse_history(text.format("wipe", "new_id"))
+    assert judge(empty_leader)[:2] == (None, {})
+    assert lost_on_kafka(empty_leader)["all"] == 1
+
+
+def test_a_replica_that_has_copied_its_lost_records_again_counts_as_passed_over():
+    steps = "isolate 11, wipe 11, stop 12, wipe 12, wait 4, stop 11, wipe 11!, repair 12, stop 11, new_id 11"
+    result = judge(parse_history(f"replicas=2 elr=1: {steps}"))
+    assert result.violation is None
+    assert result.losses[Loss.ALL_IDS_NEW_BESIDE_INTACT, "all"] == 6
+
+
 def test_an_empty_disk_loses_records_only_under_kafkas_rules():
     history = parse_history("replicas=2: stop 12!, stop 11, wipe 11")
     assert judge(history)[:2] == (None, {})

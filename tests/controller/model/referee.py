@@ -56,7 +56,7 @@ class Election(NamedTuple):
     """Whether the old leader shows a sign, and the new one joined the ISR under another controller or leader."""
     joined_by_stale_request: bool
     barred_records: set
-    """The records of the running replicas that only their new ids have kept from an unclean election."""
+    """The records of the running replicas with new ids that Kafka could have elected instead."""
 
 
 class Referee:
@@ -171,7 +171,7 @@ class Referee:
             raise ViolationError("a demoted broker was elected instead of a healthy one")
         joined_at = self.joined_at[leader]
         is_earlier_join = self.joined_under[leader] != (self.world.controller.epoch, self.row.leader)
-        barred = (self.new_ids & metadata.active.keys()) - {leader} if self.world.setup.unclean else ()
+        barred = (self.new_ids & metadata.active.keys() & self._electable_on_kafka()) - {leader}
         barred_logs = [self.world.brokers[one].replicas[row.partition].log for one in barred]
         election = Election(
             row.leader_epoch,
@@ -239,6 +239,12 @@ class Referee:
 
     def _last_in_sync(self):
         return self.eligible.union(self.row.isr) or {self.last_leader}
+
+    def _electable_on_kafka(self):
+        """Kafka's ELR forgets a crashed replica even if it has a new id, so the last leader can come first there."""
+        if self.world.setup.unclean:
+            return set(self.row.replicas)
+        return self._last_in_sync() | {self.last_leader}
 
     def _available(self, row, members):
         metadata = self.world.versions[-1]
