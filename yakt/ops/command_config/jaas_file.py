@@ -28,7 +28,7 @@ _TOKEN = re.compile(
 _SECRET_OPTION = re.compile(rf"(?s)(?:(?<=-D)|(?<=[,;\s])(?!-D))[\w.-]*{SECRET_WORD}[\w.-]*=.*")
 """Without a space, or with quotes around several options, a value swallows the password that follows it."""
 _POSSIBLE_SECRET_OPTION = re.compile(rf"(?s)(?<=-D)(?![\w.]*jaas(?:\.conf)?\Z)[\w.]*{SECRET_WORD}.*")
-"""The same without an equals sign. A working value can look like this, so only messages are cut there."""
+"""A swallowed option that may lack its equals sign. A working value can match too, so only messages are cut there."""
 _MODULES = {"PLAIN": "Plain", "SCRAM": "Scram", "GSSAPI": "Krb5", "OAUTHBEARER": "OAuthBearer"}
 
 
