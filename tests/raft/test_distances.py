@@ -48,6 +48,11 @@ def test_a_follower_beside_its_leader_waits_longer_only_if_the_majority_is_dista
     assert five.timeouts_with(5) == five.timeouts == DEFAULTS.stretched(0.3)
 
 
+def test_a_leader_that_has_answered_no_ping_gets_as_much_time_as_the_farthest_voter():
+    assert distances_of({3: 0.3}).timeouts_with(2) == DEFAULTS.stretched(0.3)
+    assert distances_of({3: 0.001}).timeouts_with(2) == DEFAULTS
+
+
 def test_only_connected_voters_lengthen_the_timeouts_of_elections():
     distances = distances_of({2: 0.001, 3: 0.08, 4: 0.7})
     distances.on_disconnected(3)

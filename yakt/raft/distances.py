@@ -73,7 +73,7 @@ class Timeouts:
 
 
 class Distances:
-    """The round trips from this node to the others, in seconds. A link that was never measured counts as short."""
+    """The round trips from this node to the others, in seconds. A link that was never measured has 0."""
 
     def __init__(self, me: NodeId, voters: tuple[NodeId, ...], configured: Timeouts) -> None:
         self.configured = configured
@@ -104,8 +104,11 @@ class Distances:
 
         They suit the round trip to it, or to a majority if that is longer. A follower beside its leader gains nothing
         from giving up early, if the voters that it needs for an election still wait.
+
+        A node that has answered no ping yet may be as far away as the farthest voter. With shorter timeouts, a
+        follower whose first ping was lost would give up on a distant leader again and again.
         """
-        return self._timeouts_with.get(node, self.configured)
+        return self._timeouts_with.get(node, self.timeouts)
 
     def longest(self, now: Instant) -> float:
         """The longest current round trip to any node, even an observer."""

@@ -43,3 +43,8 @@ def test_a_copy_of_a_candidates_disk_may_win_the_same_election_again(seed: int) 
 
 def test_an_observer_is_no_stranger_after_the_first_leader_has_lost_its_first_record() -> None:
     check_in_one_site(1504999)
+
+
+def test_a_distant_leader_stays_although_a_follower_has_not_measured_its_link() -> None:
+    outcome = simulate(12130, events=1000)
+    assert not outcome.check, outcome.message
