@@ -121,6 +121,31 @@ def test_truncation_below_the_high_watermark_is_refused() -> None:
     assert replica.sent(FetchRequest).state is FetcherState.REFUSING
 
 
+RESTORED = LogState(start_offset=Offset(5), end_offset=Offset(5), snapshots=((OffsetAndEpoch(Epoch(3), Offset(5)), 1),))
+"""What a restore, a recovery, a download or a repair from a snapshot leaves."""
+FORMATTED = LogState(control=((Offset(-1), KRaftVersion(1)),))
+
+
+@pytest.mark.parametrize(
+    ("log", "epoch", "is_refused"),
+    [
+        pytest.param(replace(LOG, committed_offset=3), 2, True, id="later epoch is committed"),
+        pytest.param(replace(LOG, committed_offset=2), 1, False, id="later epoch is not committed"),
+        pytest.param(replace(LOG, committed_offset=5), 3, False, id="same epoch"),
+        pytest.param(RESTORED, 2, True, id="own snapshot of a later epoch"),
+        pytest.param(RESTORED, 3, False, id="own snapshot of the same epoch"),
+        pytest.param(RESTORED, 4, False, id="own snapshot of an earlier epoch"),
+        pytest.param(LogState(), 1, False, id="empty"),
+        pytest.param(FORMATTED, 1, False, id="formatted"),
+    ],
+)
+def test_a_snapshot_is_refused_only_if_a_committed_record_has_a_later_epoch(log, epoch, is_refused) -> None:
+    replica = Replica.make(log=log, election=ElectionState(Epoch(4), LEADER, None))
+    respond(replica, snapshot_id=OffsetAndEpoch(Epoch(epoch), Offset(50)))
+    assert replica.core.is_leader_lost == is_refused
+    assert (replica.core.quorum.last_download is None) == is_refused
+
+
 def test_records_of_the_leaders_own_epoch_are_never_truncated() -> None:
     replica = following()
     respond(replica, records=(batch(5), batch(6)))

@@ -255,6 +255,11 @@ def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_i
         role.request_at = Instant(effects.now + quorum.config.request_timeout)
         return
 
+    # Epochs never decrease along a log, so a snapshot has no record of a later epoch than its own.
+    if snapshot_id.epoch < quorum.log.epoch_before(quorum.high_watermark):
+        _refuse(quorum, effects, role, quorum.log.end_of_epoch(snapshot_id.epoch).offset)
+        return
+
     # A node that starts with a snapshot takes its lineage from the leader's hello, so it needs one that names it.
     if quorum.trust.must_meet_again(role.leader_id):
         effects.add(Disconnect(role.leader_id))

@@ -179,6 +179,13 @@ class RaftLog:
             return None
         return self._epochs[bisect_right(self._starts, offset) - 1]
 
+    def epoch_before(self, end_offset: Offset) -> Epoch:
+        """The epoch of the last record below `end_offset`, in the log or in a snapshot; 0 if none is known."""
+        in_log = self.epoch_at(Offset(end_offset - 1))
+        if in_log is not None:
+            return in_log
+        return max((snapshot.epoch for snapshot in self.snapshots if snapshot.offset <= end_offset), default=Epoch(0))
+
     def end_of_epoch(self, epoch: Epoch) -> OffsetAndEpoch:
         """The largest epoch of the log that is not above `epoch`, and its exclusive end offset.
 
