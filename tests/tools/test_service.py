@@ -31,3 +31,8 @@ def test_a_node_that_cannot_start_is_not_started_again_at_once() -> None:
 
 def test_a_node_may_have_all_the_open_files_that_it_can_use() -> None:
     assert re.findall(r"^LimitNOFILE=(.*)$", UNIT, re.MULTILINE) == [str(open_files.MOST)]
+
+
+def test_the_machines_record_has_a_writable_place_outside_the_data() -> None:
+    assert "\nStateDirectory=yakt yakt-machine\n" in UNIT
+    assert "\nEnvironment=YAKT_MACHINE_DIR=/var/lib/yakt-machine\n" in UNIT

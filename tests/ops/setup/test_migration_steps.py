@@ -47,7 +47,7 @@ def test_kafka_is_disabled_before_the_node_starts_as_its_user_and_without_http(m
 )
 def test_the_unit_hides_all_that_the_node_does_not_need(machine, parent, more):
     lines = override(dedicated(machine, f"{parent}/on-another-machine")).splitlines()
-    assert (lines[1], lines[3:]) == ("User=KAFKA_USER", more)
+    assert (lines[1], lines[3:-2]) == ("User=KAFKA_USER", more)
 
 
 @pytest.mark.external
@@ -64,3 +64,4 @@ def test_systemd_reads_the_directory_from_the_override(machine):
         env={**os.environ, "SYSTEMD_LOG_LEVEL": "debug"}, capture_output=True, text=True, check=True,
     )  # fmt: skip
     assert f"ReadWritePaths: {Path(data).resolve()}\n" in done.stdout
+    assert f"RequiresMountsFor: {Path(data).resolve()} (" in done.stdout

@@ -67,7 +67,7 @@ def _prepare(server: KafkaServer, service: NodeService, node_file: Path) -> Iter
     if server.translation.has_combined_voters:
         yield "   Create the node's directory:"
         yield _command("sudo install -d -m 700 -o", service.user, service.directory)
-    yield "   With systemd, install yakt.service without enabling it (docs/operations.md), and give it the directory:"
+    yield "   With systemd, install yakt.service without enabling it (docs/moving.md), and give it the directory:"
     yield _command("sudo mkdir -p", OVERRIDE_FILE.parent)
     yield _command(r"printf '%s\n'", *service.override) + f" | sudo tee {OVERRIDE_FILE}"
     yield _command("sudo systemctl", "daemon-reload")

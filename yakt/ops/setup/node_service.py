@@ -31,8 +31,9 @@ def service_for(server: KafkaServer) -> NodeService:
     # A node's files are only for their owner. With Kafka's user, a rollback needs no chown.
     user = _owner(server.log_dirs[0] / LOG_DIRECTORY)
     directory = Path(str(server.translation.tables["node"]["data"])).resolve()
-    override = ("[Service]", f"User={user}", f"ReadWritePaths={_quoted(directory)}", *_settings_to_find_files(server))
-    return NodeService(user, directory, override)
+    service = ("[Service]", f"User={user}", f"ReadWritePaths={_quoted(directory)}", *_settings_to_find_files(server))
+    unit = ("[Unit]", f"RequiresMountsFor={_quoted(directory)}")
+    return NodeService(user, directory, (*service, *unit))
 
 
 def _owner(log: Path) -> str:

@@ -110,6 +110,8 @@ def test_the_printed_commands_install_each_file_where_the_settings_expect_it(cap
     tls = config_of(Path("cluster/h1/node.toml")).tls
     [job] = yaml.safe_load(Path("cluster/admin/prometheus.yml").read_text())["scrape_configs"]
     assert "serve /etc/yakt/node.toml\n" in Path("cluster/h1/yakt.service").read_text()
+    data = config_of(Path("cluster/h1/node.toml")).node.data
+    assert f"\nRequiresMountsFor={data}\n" in Path("cluster/h1/yakt.service").read_text()
     assert installed["yakt"] == {"/etc/yakt/node.toml", *map(str, (tls.certificate, tls.key, tls.authorities))}
     assert installed["kafka"] == {"/etc/kafka/server.properties", *stores("cluster/h1/server.properties")}
     assert installed["prometheus"] == set(job["tls_config"].values())

@@ -53,13 +53,23 @@ def node_files(layout: Layout, node: Server, certificates: Mapping[str, str]) ->
     texts = {name: certificates[name] for name in (f"node{node.id}.pem", f"node{node.id}.key", CA_FILE)}
     texts["node.toml"] = _node_toml(layout, node)
     if not layout.is_local:  # The unit runs one node on each machine, from installed files.
-        texts["yakt.service"] = resources.files("yakt.ops.setup").joinpath("yakt.service").read_text("utf-8")
+        texts["yakt.service"] = _unit(_data_directory(layout, node))
     return in_directory(node.host, texts)
+
+
+def _data_directory(layout: Layout, node: Server) -> Path:
+    return layout.place(node.host, NODE_STATE) / "data" / f"node{node.id}"
+
+
+def _unit(data: Path) -> str:
+    """The packaged unit does not know the node's id, so it would not wait for a disk that is mounted at `data`."""
+    packaged = resources.files("yakt.ops.setup").joinpath("yakt.service").read_text("utf-8")
+    return packaged.replace(f"RequiresMountsFor={data.parent}\n", f"RequiresMountsFor={data}\n")
 
 
 def _node_toml(layout: Layout, node: Server) -> str:
     config = layout.place(node.host, NODE_CONFIG)
-    data = layout.place(node.host, NODE_STATE) / "data" / f"node{node.id}"
+    data = _data_directory(layout, node)
     tls = [
         Setting("certificate", f"{config}/node{node.id}.pem", "All ports use TLS, and the nodes verify each other."),
         Setting("key", f"{config}/node{node.id}.key"),

@@ -1,0 +1,12 @@
+"""Scripts from the manual, for tests that run them."""
+
+import re
+
+from tests.support.releases import SOURCES
+
+
+def scripts(page, heading):
+    """The `sh` blocks between a heading of a page in docs/ and the next heading."""
+    text = (SOURCES / "docs" / page).read_text(encoding="utf-8")
+    section = text.split(f"# {heading}\n")[1].split("\n##")[0]
+    return re.findall(r"^```sh\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
