@@ -26,7 +26,6 @@ def statistics(**other: Any) -> Statistics:
         "leader_id": ME,
         "hears_leader": False,
         "is_voter": True,
-        "needs_all_votes": False,
         "kraft_version": 1,
         "kraft_version_waits_for": (),
         "high_watermark": Offset(7),

@@ -43,6 +43,7 @@ class Node:
         self.round_trips: dict[NodeId, float] = {}
         self.replies: list[Callable[[ForwardResponse], None]] = []
         members = {NodeId(node): dial for node, dial in dials.items()}
+        self.dial_progress = []
         self.links = Links(me, members, self, random=lambda: 0.5, security=security)
 
     def peer_met(self, peer: Identity) -> bool:
@@ -61,6 +62,9 @@ class Node:
 
     def round_trip_measured(self, peer: NodeId, seconds: float) -> None:
         self.round_trips[peer] = seconds
+
+    def dialled(self, peer, progress):
+        self.dial_progress.append((peer, progress))
 
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         self.events.append(("link opened", peer, recognized_as_voter))

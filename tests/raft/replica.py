@@ -115,7 +115,8 @@ class Replica:
                 if isinstance(effect, Send) and isinstance(effect.message, VoteRequest)
             ]
             epoch = self.core.epoch
-            for to, correlation in asked[: self.core.quorum.votes_needed - 1]:
+            quorum = self.core.quorum
+            for to, correlation in asked if quorum.bootstrap.needs_all_votes else asked[: quorum.voters.majority - 1]:
                 self.receive(to, VoteResponse(leader_id=None, epoch=epoch, granted=True), correlation)
         assert self.core.is_leader
 

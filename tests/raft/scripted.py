@@ -32,6 +32,10 @@ What happens to nodes:
     restart 1 [wiped]              with its old disk, or with an empty one; after `wiped_alone` it meets nobody
     configure 1 1 2                the configuration of node 1 names these voters from its next start on
     restart 1 alone                with its old disk, and it meets nobody
+    format 1 1 2 3                 node 1, which is down, gets an empty disk with its old directory id and these voters
+    standalone 1                   the same with a new directory id, and node 1 as the only voter
+    record 1 / delete_record 1     the machine of node 1 has recorded a log; the operator deletes that record
+    dial 1 -> 2 CONNECTED          an attempt of node 1 to reach node 2 has made this progress
     keep 1 / roll_back 1           copy the disk of node 1; put that copy back while the node is down
     recover 1                      node 1, which is down, becomes the only voter of a new history
     unname 1                       the history of node 1 has no name, as after an earlier release
@@ -103,11 +107,14 @@ from yakt.raft.events import (
     AddVoterRequested,
     Blocked,
     BytesArrived,
+    Dialled,
+    DialProgress,
     Event,
     Flushed,
     LinkLost,
     LinkOpened,
     LogTrimmed,
+    MachineRecordDeleted,
     ObserverId,
     PeerMet,
     ProbeStarted,
@@ -227,6 +234,7 @@ class Node:
     port: int | None = None
     configured: tuple[NodeId, ...] = ()
     """The voters in its configuration, if they are not those of the cluster."""
+    machine_had_log: bool = False
     hangs: bool = False
     measures: bool = True
     kept: Disk | None = None
@@ -459,6 +467,26 @@ class ScriptedCluster:
     def do_configure(self, number: str, *voters: str) -> None:
         self._node(number).configured = tuple(NodeId(int(voter)) for voter in voters)
 
+    def do_format(self, number: str, *voter_numbers: str) -> None:
+        node = self._node(number)
+        voters = tuple(Voter(*self._key(self._node(voter)), ()) for voter in voter_numbers)
+        node.disk = Disk(life=node.disk.life, bootstrap=(KRaftVersion(1), Voters(voters)))
+
+    def do_standalone(self, number: str) -> None:
+        disk = self._node(number).disk
+        disk.life = chr(ord(disk.life) + 1)
+        self.do_format(number, number)
+
+    def do_record(self, number: str) -> None:
+        self._node(number).machine_had_log = True
+
+    def do_delete_record(self, number: str) -> None:
+        self._node(number).machine_had_log = False
+        self._step(self._node(number), MachineRecordDeleted())
+
+    def do_dial(self, source: str, _: str, to: str, progress: str) -> None:
+        self._step(self._node(source), Dialled(NodeId(int(to)), DialProgress[progress]))
+
     def do_keep(self, number: str) -> None:
         self._node(number).kept = copy.deepcopy(self._node(number).disk)
 
@@ -638,7 +666,9 @@ class ScriptedCluster:
         core = self._node(number).core
         assert core is not None, f"node {number} is down"
         quorum = core.quorum
+        obstacle = quorum.bootstrap.obstacle()
         state = {
+            "obstacle": obstacle and f"{obstacle.cause.name}:{','.join(map(str, obstacle.nodes))}",
             "role": core.role_name,
             "leader": quorum.leader_id,
             "epoch": quorum.epoch,
@@ -701,6 +731,7 @@ class ScriptedCluster:
             cluster_id=CLUSTER_ID,
             endpoints=node.endpoints,
             named_in_file=node.configured,
+            machine_had_log=node.machine_had_log,
         )
         effects = node.core.start(self.now)
         self._say(f"{node.id} {node.core.role_name}, epoch {node.core.epoch}")

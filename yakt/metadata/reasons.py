@@ -21,6 +21,7 @@ class ReasonCode(StrEnum):
     # Why no write commits
     NO_MAJORITY = auto()
     NEW_CLUSTER_WAITS = auto()
+    LOG_MISSING = auto()
     ELECTION_PENDING = auto()
     NO_LEADER = auto()
     LEADER_SILENT = auto()

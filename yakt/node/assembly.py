@@ -55,12 +55,13 @@ def build_driver(
     peer_address: str = "",
     lenient: bool = False,
     bootstrap: Callable[[], list[Record]] | None = None,
+    machine_had_log: bool = False,
 ) -> Driver:
     """Create a driver from the state that was recovered from the disk. The caller starts it.
 
     `voters` are the configured voters, and `random` returns numbers in [0, 1). `endpoints` are where Kafka's brokers
     reach this node, and `peer_address` is where the other nodes do. `yakt follow` sets `lenient`: see `MetadataImage`.
-    For `bootstrap`, see `ActiveController`.
+    For `bootstrap`, see `ActiveController`, and for `machine_had_log`, `yakt.raft.bootstrap`.
 
     Raises StorageError if the newest snapshot cannot be loaded, or if this release does not support the log.
     """
@@ -77,6 +78,7 @@ def build_driver(
         endpoints=endpoints,
         peer_address=peer_address,
         named_in_file=tuple(voters),
+        machine_had_log=machine_had_log,
     )
 
     def make_active(image: MetadataImage, epoch: Epoch, end: Offset, now: Instant, now_ms: int) -> ActiveController:

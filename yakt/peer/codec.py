@@ -125,6 +125,7 @@ _PEER_STATE = struct_of(
     has_leader=field(MAPPED(INT16, lambda has: _HAS_LEADER if has else 0, lambda sent: sent == _HAS_LEADER), tag=0),
     epoch=field(INT32, tag=1),
     log_end_offset=field(INT64, tag=2),
+    is_log_missing=field(BOOL, tag=3),
 )
 
 IDENTITY = struct_of(

@@ -19,6 +19,7 @@ from yakt.peer.messages import (
     Welcome,
 )
 from yakt.peer.security import PeerSecurity
+from yakt.raft.events import DialProgress
 from yakt.tasks import ContainFailure
 
 TROUBLES_MAX = 10
@@ -43,6 +44,7 @@ async def keep_dialling(end: LocalEnd, node: NodeId, member: KnownNode) -> None:
     answers what was forwarded to it.
     """
     failures = 0
+    end.report_dial(node, DialProgress.STARTED)
     while member.is_named:
         member.reached_us = trio.Event()
         started = trio.current_time()
@@ -63,10 +65,18 @@ async def keep_dialling(end: LocalEnd, node: NodeId, member: KnownNode) -> None:
 
 async def _dial_once(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial) -> None:
     """Dial a member and serve the connection until it ends; afterwards `trouble` says why it ended."""
+
+    async def connect() -> trio.abc.Stream:
+        connected = await dial()
+        end.report_dial(node, DialProgress.CONNECTED)
+        return connected
+
     stream: trio.abc.Stream | None = None
     member.was_refused = False
     try:
-        stream, welcome = await reach(end, node, dial)
+        stream, welcome = await reach(end, node, connect)
+        if welcome.identity.cluster_id != end.me.cluster_id:
+            end.report_dial(node, DialProgress.OTHER_CLUSTER)
         if is_stranger(end.hello(), welcome.identity):
             end.meet_stranger(welcome.identity)
         protocol = check_welcome(end.hello(), welcome, node)
@@ -123,6 +133,8 @@ async def _introduce(
 
 
 def _unreachable(end: LocalEnd, node: NodeId, member: KnownNode, why: str) -> None:
+    end.report_dial(node, DialProgress.FAILED)
+
     # Logged once for each new reason, not at every attempt. Each address of the node may fail for its own reason.
     member.trouble = why
     if why not in member.logged_troubles and len(member.logged_troubles) < TROUBLES_MAX:

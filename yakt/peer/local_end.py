@@ -27,6 +27,7 @@ from yakt.peer.messages import (
     PingResponse,
 )
 from yakt.peer.security import PeerSecurity
+from yakt.raft.events import DialProgress
 from yakt.raft.messages import Message, PeerState
 
 
@@ -47,6 +48,9 @@ class PeerEvents(Protocol):
 
     def round_trip_measured(self, peer: NodeId, seconds: float) -> None:
         """`peer` has answered a ping after this time."""
+
+    def dialled(self, peer: NodeId, progress: DialProgress) -> None:
+        """An attempt to reach `peer` has made this progress."""
 
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         """Requests to `peer` can be sent. `recognized_as_voter`: it counts this node as a voter."""
@@ -106,6 +110,10 @@ class LocalEnd(HelloEnd):
         recognized = self.events.peer_met(peer)
         self.events.turn_ended()
         return recognized
+
+    def report_dial(self, node: NodeId, progress: DialProgress) -> None:
+        self.events.dialled(node, progress)
+        self.events.turn_ended()
 
     def meet_stranger(self, peer: Identity) -> None:
         self.events.stranger_met(peer)

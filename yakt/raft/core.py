@@ -19,8 +19,8 @@ Where to read on:
 3. One module for each exchange of messages, with both of its ends: `vote`, `quorum_epoch`, `fetch` (with
    `parked_fetches`), `fetch_snapshot`, `reads`. Then `leadership_transfer`, `voter_records` and `voter_changes`.
 4. `quorum`, `log`, `voters`: the state that all of these share.
-5. What Raft does not provide for: `trust` (restored and lost disks), `slow_disk` and `pace`, and for long links
-   `distances` and `precedence`.
+5. What Raft does not provide for: `bootstrap` and `trust` (empty, lost and restored disks), `slow_disk` and `pace`,
+   and for long links `distances` and `precedence`.
 
 `tests/raft/testdata` has transcripts of elections, diverging logs and more.
 """
@@ -46,18 +46,21 @@ from yakt.raft import (
     voter_changes,
     voter_records,
 )
+from yakt.raft.bootstrap import Bootstrap
 from yakt.raft.distances import Distances
 from yakt.raft.effects import Append, ChangeVoters, Commit, Effect, Effects
 from yakt.raft.events import (
     AddVoterRequested,
     Blocked,
     BytesArrived,
+    Dialled,
     Event,
     FileChanged,
     Flushed,
     LinkLost,
     LinkOpened,
     LogTrimmed,
+    MachineRecordDeleted,
     PeerMet,
     ProbeStarted,
     Proposed,
@@ -134,7 +137,7 @@ class RaftCore:
     `random` returns numbers in [0, 1), uniformly distributed.
     `seal_control` encodes control records as the CRC and the body of a batch.
     `endpoints` are this node's listeners for Kafka's brokers, and `peer_address` is where the other nodes reach it.
-    `named_in_file` are the voters of the configuration.
+    `named_in_file` are the voters of the configuration. For `machine_had_log`, see `Bootstrap`.
     """
 
     def __init__(
@@ -152,6 +155,7 @@ class RaftCore:
         endpoints: tuple[Endpoint, ...] = (),
         peer_address: str = "",
         named_in_file: tuple[NodeId, ...] = (),
+        machine_had_log: bool = False,
     ) -> None:
         self.config = config
         self._given_way_by = log.given_way_by
@@ -161,6 +165,8 @@ class RaftCore:
             voter_set.read(offset, record)
         raft_log = RaftLog(log)
         newest, chance, named = raft_log.newest_snapshot, random(), tuple(sorted(named_in_file))
+        trust = Trust(me, voter_set, raft_log, config.observers_max, log.lineage_id, named)
+        linked: set[NodeId] = set()
         self.quorum = Quorum(
             me=me,
             cluster_id=cluster_id,
@@ -174,7 +180,9 @@ class RaftCore:
             role=Unattached(NEVER, NEVER),
             # Snapshots hold committed records only.
             high_watermark=max(log.committed_offset, raft_log.start_offset if newest is None else newest.offset),
-            trust=Trust(me, voter_set, raft_log, config.observers_max, log.lineage_id, named),
+            trust=trust,
+            linked=linked,
+            bootstrap=Bootstrap(trust, linked, machine_had_log),
             pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
             distances=Distances(me.id, voter_set.ids, config.timeouts),
             fetch_bytes=config.fetch_bytes,
@@ -191,6 +199,7 @@ class RaftCore:
 
         # Trust comes first, because a node that has given way must not take a role in which it stands for election.
         quorum.trust.on_started(effects, self._given_way_by)
+        quorum.bootstrap.on_started(now, quorum.config.founding_wait)
         transitions.take_initial_role(quorum, effects)
 
         # Records that are known to be committed can be replayed without waiting for a leader.
@@ -214,6 +223,10 @@ class RaftCore:
         """
         quorum = self.quorum
         wait = quorum.config.founding_wait
+        if quorum.bootstrap.obstacle() is not None:
+            assert not isinstance(quorum.role, Leader)
+            quorum.role.deadline = Instant(effects.now + wait)
+            return
         if not wait or not self._may_have_rival():
             vote.start_election(quorum, effects)
             return
@@ -224,19 +237,17 @@ class RaftCore:
         self._waits_for_rival_until = Instant(effects.now + RIVAL_WAITS * wait)
 
     def _may_have_rival(self) -> bool:
-        """Whether this node, which has just started, may be the only voter by mistake."""
+        """Whether this node, which has just started, may have been restored as the only voter by mistake."""
         quorum = self.quorum
         log = quorum.log
         is_restored_or_recovered = is_repair(quorum.trust.lineage_id)
 
         match quorum.role:
             case Unattached():
-                # An empty log may be on the replaced disk of a cluster's first node.
-                is_empty = log.end_offset == 0
                 # A restore leaves only a snapshot, and takes the voters from a configuration that may omit some. This
                 # also recognizes the restores of earlier releases, whose lineage ids do not show them.
                 looks_restored = log.end_offset == log.start_offset and not quorum.voters.is_in_log
-                return is_empty or looks_restored or is_restored_or_recovered
+                return looks_restored or is_restored_or_recovered
             case Resigned():
                 # This node led until it stopped. It waits again only if it knows other nodes that could answer.
                 return is_restored_or_recovered and bool(quorum.reachable)
@@ -282,6 +293,8 @@ class RaftCore:
             # A hello may have shown that another cluster serves in place of this node, which must then stop leading.
             if quorum.trust.disk_status in SIDELINED:
                 transitions.become_observer(quorum, effects)
+            if not had_log:
+                self._count_votes_again(effects)  # The event may have removed an obstacle to the bootstrap.
 
         # Which peers are distrusted depends on the voters' disks, and on whether this node has a log to protect.
         if voters.record is not voters_before:
@@ -290,6 +303,8 @@ class RaftCore:
             quorum.trust.judge_peers()
         elif had_log != (log.end_offset > 0):
             quorum.trust.judge_peers()
+        if had_log and not log.end_offset:
+            quorum.trust.renew_hellos(effects)  # The first leader's record was truncated before it was committed.
 
         # Time each sync from the step in which it became due. That is how a slow or hanging disk is noticed.
         awaits_sync = log.flushed_end < log.end_offset or pace.is_probing
@@ -319,6 +334,11 @@ class RaftCore:
                 self._on_connected(effects, peer, recognized_as_voter=recognized_as_voter)
             case LinkLost(source=source):
                 self._on_disconnected(effects, source)
+            case Dialled(peer=peer, progress=progress):
+                quorum.bootstrap.on_dialled(peer, progress)
+            case MachineRecordDeleted():
+                quorum.bootstrap.machine_had_log = False
+                quorum.trust.renew_hellos(effects)
             case PeerMet():
                 self._on_peer_met(effects, event)
             case StrangerMet(peer=replica, standing=standing):
@@ -442,6 +462,7 @@ class RaftCore:
 
         # A timer that fires very late shows that this node was paused, and not that the others were silent.
         quorum.extend_timers_after_pause(effects.now, late=effects.now - self.deadline)
+        quorum.bootstrap.on_timer(effects.now)
 
         match quorum.role:
             case Leader() as leader:
@@ -505,9 +526,9 @@ class RaftCore:
         quorum = self.quorum
         follower.deadline = quorum.fetch_deadline(now, follower.leader_id)
 
-        if not quorum.may_stand:
+        if not quorum.may_stand or quorum.bootstrap.obstacle() is not None:
             # A new leader announces itself to voters only. So an observer gives up its requests to the old leader, and
-            # starts to ask random nodes.
+            # starts to ask random nodes. So does an empty node that must join, which may be no voter of that cluster.
             follower.leader_contact = LeaderContact.SEARCHING
             follower.download = None
             follower.inflight = None
@@ -547,6 +568,8 @@ class RaftCore:
     def _may_start_election(self, now: Instant) -> bool:
         """Whether this node may stand for election now. A node that is shutting down would not stay to lead."""
         quorum = self.quorum
+        if quorum.bootstrap.obstacle() is not None:
+            return False
         return quorum.may_stand and not quorum.is_shutting_down and self._may_begin_epoch(now)
 
     def _may_begin_epoch(self, now: Instant) -> bool:
@@ -590,6 +613,7 @@ class RaftCore:
             # the core does not rely on it: another disk must never be taken for this node's.
             return
 
+        quorum.bootstrap.on_hello(peer.id)
         quorum.trust.on_peer_met(effects, peer, event.standing, quorum.epoch, is_leader=self.is_leader)
         if quorum.trust.is_stranger(peer.id):
             self._compare_lineages(effects, event.standing)
@@ -609,8 +633,13 @@ class RaftCore:
         voter_records.on_peer_info(quorum, peer, VoterInfo(event.endpoints, event.kraft_versions, event.peer_address))
         if isinstance(role, Leader):
             voter_changes.forget_other_disks(role, peer)  # An earlier disk of the peer must not be added as a voter.
-        elif isinstance(role, Prospective | Candidate) and quorum.is_elected_by(role.granted):
-            vote.count_votes(quorum, effects)  # One of the granted votes came from a disk that is now proven.
+        self._count_votes_again(effects)  # One of the granted votes may come from a disk that is now proven.
+
+    def _count_votes_again(self, effects: Effects) -> None:
+        """Go on with an election if the votes that were granted earlier suffice now."""
+        role = self.quorum.role
+        if isinstance(role, Prospective | Candidate) and self.quorum.is_elected_by(role.granted):
+            vote.count_votes(self.quorum, effects)
 
     def _compare_lineages(self, effects: Effects, hello: PeerState | None) -> None:
         """A node of another lineage has just said hello. Give way to it, or wait a little to see whether to do so.
@@ -665,8 +694,6 @@ class RaftCore:
         quorum.linked.discard(source)
         quorum.distances.on_disconnected(source)
 
-        if isinstance(role, Prospective | Candidate) and quorum.is_elected_by(role.granted):
-            vote.count_votes(quorum, effects)  # The votes did not count while a restored node was connected.
         if not isinstance(role, Follower | Unattached):
             return  # The other roles repeat their requests by timer, and when the peer is connected again.
 
@@ -730,6 +757,7 @@ class RaftCore:
             has_leader=quorum.has_leader,
             epoch=quorum.epoch,
             log_end_offset=quorum.log.end_offset,
+            is_log_missing=quorum.bootstrap.is_log_missing,
         )
 
     @property

@@ -1,5 +1,6 @@
 """The events that `RaftCore.step` accepts."""
 
+from enum import Enum, auto
 from typing import TypeAlias, final
 
 import msgspec
@@ -70,6 +71,26 @@ class LinkLost(msgspec.Struct, frozen=True):
     source: Source
 
 
+class DialProgress(Enum):
+    """How far this node has got with reaching a peer, before that peer's hello."""
+
+    STARTED = auto()  # The first attempt has started. Later attempts do not report this.
+    CONNECTED = auto()  # A process has accepted the TCP connection.
+    FAILED = auto()  # The attempt has ended without a link.
+    OTHER_CLUSTER = auto()  # A node with another cluster id has answered.
+
+
+class Dialled(msgspec.Struct, frozen=True):
+    """An attempt to reach `peer` has made this progress (see `yakt.raft.bootstrap`)."""
+
+    peer: NodeId
+    progress: DialProgress
+
+
+class MachineRecordDeleted(msgspec.Struct, frozen=True):
+    """The operator has deleted the machine's record of an earlier log, in order to start an empty cluster."""
+
+
 class BytesArrived(msgspec.Struct, frozen=True):
     """A part of a response of `source` has arrived, and the rest has not."""
 
@@ -94,7 +115,7 @@ class RoomChanged(msgspec.Struct, frozen=True):
 
 
 class FileChanged(msgspec.Struct, frozen=True):
-    """The node's configuration file now names these voters. They are only reported to the other nodes."""
+    """The node's configuration file now names these voters. The voter set stays as it is."""
 
     voters: tuple[NodeId, ...]
 
@@ -212,6 +233,8 @@ RareEvent: TypeAlias = (
     | ReadRequested
     | LinkOpened
     | LinkLost
+    | Dialled
+    | MachineRecordDeleted
     | BytesArrived
     | RoundTripMeasured
     | ProbeStarted

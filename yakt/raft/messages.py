@@ -38,6 +38,7 @@ class PeerState(msgspec.Struct, frozen=True):
     configuration. `disks` are the replica keys of the voters, as far as it knows them. `has_leader` says that the node
     leads, or that its leader answers its fetches. Releases before 0.3.0 send neither that nor `epoch`.
     `log_end_offset` only appears in advice to the operator. It is 0 in the hellos of releases before 0.5.0.
+    `is_log_missing` says that the log is empty, although the node's machine has recorded one (`yakt.raft.bootstrap`).
     """
 
     lineage_id: Uuid | None
@@ -48,6 +49,7 @@ class PeerState(msgspec.Struct, frozen=True):
     has_leader: bool = False
     epoch: Epoch = Epoch(0)
     log_end_offset: Offset = Offset(0)
+    is_log_missing: bool = False
 
     @property
     def has_logged_voters(self) -> bool:

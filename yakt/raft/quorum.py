@@ -9,6 +9,7 @@ import msgspec
 
 from yakt.batch import ControlRecord, Endpoint, LeaderChange, RecordBatch
 from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey
+from yakt.raft.bootstrap import Bootstrap
 from yakt.raft.distances import Distances, Timeouts, is_noticeably_longer
 from yakt.raft.effects import Commit, Effects
 from yakt.raft.log import RaftLog
@@ -61,9 +62,10 @@ class RaftConfig:
     kraft_version: int = 0
     """A leader raises kraft.version to this level as soon as all voters support it. It never lowers it."""
     founding_wait: float = 0.0
-    """An only voter waits this long after a start before it leads a new, a restored or a recovered log.
+    """After a start, a node waits this long for absent nodes before it leads a new log without them.
 
-    If that log is a mistake, the wait gives the nodes of the real cluster time to connect and reveal it.
+    So does the only voter of a restored or recovered log. If that log is a mistake, the wait gives the nodes of the
+    real cluster time to connect and reveal it.
     """
 
     fetch_max_wait_ms: int = attrs.field(init=False)
@@ -176,6 +178,7 @@ class Quorum:
     high_watermark: Offset
     """The offset below which this node knows all records to be committed. It never decreases."""
     trust: Trust
+    bootstrap: Bootstrap
     mark: int
     """The mark for the epochs that this node leads.
 
@@ -206,7 +209,7 @@ class Quorum:
 
     The leader is told not to count on it.
     """
-    linked: set[NodeId] = attrs.Factory(set)
+    linked: set[NodeId]
     """Nodes that this one has a connection to, for its requests."""
     unreachable: set[NodeId] = attrs.Factory(set)
     """Voters whose connection has ended, or that did not answer fetches: no votes are expected from them."""
@@ -340,32 +343,17 @@ class Quorum:
         for index, record in enumerate(batch.control):
             self.voters.read(Offset(batch.base_offset + index), record)
 
-    @property
-    def needs_all_votes(self) -> bool:
-        """Whether a majority of the votes is not enough for this node to lead, because it has no log.
-
-        An empty node cannot know whether the cluster is new, or whether the disks of a majority were lost. In the
-        second case, a voter that kept its disk refuses. A 0-0 checkpoint that names the voters names their disks too:
-        that is enough.
-        """
-        return self.log.end_offset == 0 and not self.voters.is_in_log
-
-    @property
-    def votes_needed(self) -> int:
-        """How many voters must vote for this node, which is one of them, so that it can lead."""
-        return len(self.voters.ids) if self.needs_all_votes else self.voters.majority
-
     def has_majority(self, nodes: Iterable[NodeId]) -> bool:
         """Whether `nodes` include more than half of the voters."""
         return len(set(nodes).intersection(self.voters.ids)) >= self.voters.majority
 
     def is_elected_by(self, nodes: Iterable[NodeId]) -> bool:
         """Whether the votes of `nodes` suffice for this node to lead."""
-        if not self.log.end_offset and self.trust.repaired_voters(self.linked):
-            return False
         votes = set(nodes).intersection(self.voters.ids)
+        if self.bootstrap.obstacle(votes) is not None:
+            return False
         proven = votes if self.voters.is_in_log else votes - self.trust.unproven
-        return len(votes) == len(self.voters.ids) or len(proven) >= self.votes_needed
+        return len(votes) == len(self.voters.ids) or len(proven) >= self.voters.majority
 
     def majority_end_offset(self, leader: Leader) -> Offset:
         """A majority of the voters has all records below this offset on disk; -1 if unknown."""

@@ -94,8 +94,6 @@ class Statistics(LogProgress, frozen=True, kw_only=True):
     hears_leader: bool
     """On a follower: the leader answers its fetches."""
     is_voter: bool
-    needs_all_votes: bool
-    """This node has no log, so it can lead only if all voters vote for it (see `yakt.raft.vote`)."""
     kraft_version: int
     kraft_version_waits_for: tuple[NodeId, ...]
     """On the leader: the voters that are not ready for the configured kraft.version."""
@@ -110,8 +108,6 @@ class Statistics(LogProgress, frozen=True, kw_only=True):
     is_handing_over: bool
     """This node has resigned as leader, and some voter has not acknowledged that yet."""
     are_voters_in_log: bool = False
-    repaired_voters: tuple[NodeId, ...] = ()
-    """The connected voters of a restored or recovered cluster. While there are any, no new cluster is bootstrapped."""
     verdicts: Verdicts = msgspec.field(default_factory=Verdicts)
 
 
@@ -128,7 +124,6 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
         leader_id=quorum.leader_id,
         hears_leader=quorum.hears_leader,
         is_voter=quorum.is_voter,
-        needs_all_votes=quorum.needs_all_votes,
         kraft_version=quorum.voters.kraft_version,
         kraft_version_waits_for=() if leader is None else _voters_not_ready(quorum),
         high_watermark=quorum.high_watermark,
@@ -143,7 +138,6 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
         transfer_to=None if leader is None or leader.transfer is None else leader.transfer.to,
         is_handing_over=isinstance(role, Resigned) and not role.acknowledged.issuperset(quorum.voters.others),
         are_voters_in_log=quorum.voters.is_in_log,
-        repaired_voters=quorum.trust.repaired_voters(quorum.linked),
         unsafe_files=tuple(node for node in ids if is_unsafe_file(node, verdicts.files.get(node, ()), ids)),
         verdicts=verdicts,
         round_trips=quorum.distances.current(now),

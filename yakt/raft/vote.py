@@ -4,12 +4,8 @@ A voter whose timer ends first becomes Prospective and asks all voters whether t
 majority would, it becomes Candidate: it increases the epoch, votes for itself, and asks for votes. So a voter that was
 merely disconnected does not disturb a working leader.
 
-**A new cluster** is YAKt's own rule: a node without a log needs the votes of all voters, not only of a majority. Two
-nodes of three that have lost their disks look like a new cluster, and would otherwise bootstrap one while the third,
-which has all the data, is away. So a new cluster is bootstrapped only when all of its nodes have started once; from
-then on each election needs a majority, because at least one voter has a log. A cluster is also not bootstrapped while a
-voter of a restored or recovered cluster is connected: the empty nodes are then the ones that the operator is about to
-add to it.
+**A new cluster** needs more than a majority, because nodes that have lost their disks look like one. The conditions
+for electing a node without a log are in `yakt.raft.bootstrap`.
 
 **Fast elections** are YAKt's own addition. A follower does not wait for its fetch timer if it knows that the leader is
 gone: its connection to the leader has ended, or the leader has resigned (EndQuorumEpoch). From then on it grants
@@ -115,8 +111,8 @@ def _decide(quorum: Quorum, effects: Effects, source: Source, request: VoteReque
         return Error.NONE, False
     if quorum.log.end_offset == 0 and quorum.voters.ids == (quorum.me.id,):
         return Error.NONE, False  # This node is about to bootstrap a cluster alone, as its configuration says.
-    if request.log_end_offset == 0 and quorum.trust.repaired_voters(quorum.linked):
-        return Error.NONE, False  # The candidate may not have met the cluster that it must join.
+    if request.log_end_offset == 0 and quorum.bootstrap.obstacle() is not None:
+        return Error.NONE, False  # The candidate may not know what this node knows about an earlier cluster.
     is_up_to_date = request.log_end >= quorum.log.end
     if request.pre_vote:
         if not can_grant_pre_vote(quorum.role):
@@ -177,7 +173,8 @@ def count_votes(quorum: Quorum, effects: Effects) -> None:
 def _cannot_win(quorum: Quorum, role: Prospective | Candidate) -> bool:
     """Whether the votes granted, and those of the voters that may still answer, are too few."""
     lost = role.rejected | (quorum.unreachable - role.granted)
-    return len(quorum.voters.ids) - len(lost.intersection(quorum.voters.ids)) < quorum.votes_needed
+    possible = set(quorum.voters.ids) - lost
+    return not quorum.has_majority(possible) or quorum.bootstrap.obstacle(possible) is not None
 
 
 def on_timer(quorum: Quorum, effects: Effects, role: Prospective | Candidate) -> None:

@@ -4,6 +4,7 @@ A node with an empty log cannot know at its start whether the cluster is new, or
 nothing here refuses a start. `yakt.controller.bootstrap` decides the records.
 """
 
+from collections.abc import Sequence
 from contextlib import suppress
 
 import attrs
@@ -12,6 +13,7 @@ import trio
 from yakt.config.settings import Config
 from yakt.controller.bootstrap import Bootstrap, format_levels, plan_bootstrap
 from yakt.errors import RefusedError, StorageError
+from yakt.ids import NodeId
 from yakt.image.lookups import scram_credentials
 from yakt.image.unsupported_features import feature_levels
 from yakt.logfiles.formatted import read_formatted
@@ -39,12 +41,18 @@ def read_bootstrap(config: Config) -> Bootstrap:
         return attrs.evolve(bootstrap, warnings=[warning, *bootstrap.warnings])
 
 
-def first_records(config: Config) -> list[Record]:
-    """The records with which this node bootstraps the cluster now."""
+def first_records(config: Config, unreached: Sequence[NodeId] = ()) -> list[Record]:
+    """The records with which this node bootstraps the cluster now, without having heard from the nodes `unreached`."""
     bootstrap = read_bootstrap(config)
     records = bootstrap.records
     users = {credential.name for credential in bootstrap.credentials}
     logger.info("bootstrapping a new cluster", levels=format_levels(bootstrap.levels), users=len(users))
+    if unreached:
+        logger.warning(
+            "the formatted directory bootstraps a new cluster, although nodes of the configuration cannot be reached. "
+            "If they have this cluster's log, stop the nodes of the new cluster, and move their data directories away",
+            unreached=list(unreached),
+        )
     for warning in bootstrap.warnings:
         logger.warning(warning)
 

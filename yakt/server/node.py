@@ -28,6 +28,7 @@ from yakt.server.environment import ServerEnvironment
 from yakt.server.first_password import set_first_password
 from yakt.server.http_packages import missing_packages_problem
 from yakt.server.listeners import OpenListener
+from yakt.server.machine_record import keep_record, machine_record
 from yakt.server.moving_in import check_movable
 from yakt.server.own_file import OwnFile
 from yakt.server.parts import Listeners, assemble, identity_of, open_listeners
@@ -119,6 +120,9 @@ async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None
             driver, named = service.node.driver, {voter.id for voter in config.cluster.voters}
             own_file = OwnFile(file, named, driver, partial(renew_hello, environment.links, driver))
             start_supervised(nursery, "configuration file", own_file.watch)
+        if (record := machine_record(config)) is not None:
+            service.node.explainer = attrs.evolve(service.node.explainer, machine_record=str(record.path))
+            start_supervised(nursery, "machine record", keep_record, record, service.node.driver)
         try:
             await _serve(node, service, environment, listeners, nursery)
         finally:

@@ -18,6 +18,7 @@ from yakt.metadata.rows import PROTOCOLS
 from yakt.node.assembly import build_driver, build_service
 from yakt.node.figures import disk_bytes
 from yakt.node.flusher import Flusher
+from yakt.node.replica.driver import Driver
 from yakt.node.service import NodeService
 from yakt.node.snapshots import Snapshots
 from yakt.peer.codec import PROTOCOL_MAX, PROTOCOL_MIN
@@ -31,6 +32,7 @@ from yakt.server.bootstrap import first_records
 from yakt.server.certificates import CertificateKeeper
 from yakt.server.environment import ServerEnvironment
 from yakt.server.listeners import OpenListener, open_listener
+from yakt.server.machine_record import machine_record
 from yakt.server.peer_requests import PeerEventHandler
 from yakt.server.profiles import decode_profiles, encode_profile
 from yakt.server.registration import FEATURES, endpoints_of, registration_of, security_settings, settings_hash
@@ -98,7 +100,8 @@ def assemble(
     chance = random.Random(secrets.randbits(64)).random
     settings, recovered = controller_settings(config), store.recovered
     environment = ServerEnvironment({voter.id: str(voter.address) for voter in config.cluster.voters})
-    driver = build_driver(
+    record = machine_record(config)
+    driver: Driver = build_driver(
         environment,
         store,
         recovered,
@@ -109,7 +112,8 @@ def assemble(
         random=chance,
         endpoints=endpoints_of(identity),
         peer_address=identity.peer,
-        bootstrap=lambda: first_records(config),
+        bootstrap=lambda: first_records(config, driver.core.quorum.bootstrap.unreached_nodes()),
+        machine_had_log=not recovered.end_offset and record is not None and record.had_log(),
     )
     driver.register_controller(registration_of(identity))
     if driver.core.voters.is_in_log:

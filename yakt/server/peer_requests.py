@@ -60,6 +60,9 @@ class PeerEventHandler:
         else:
             self.service.node.differences.pop(node, None)
 
+    def dialled(self, peer: NodeId, progress: events.DialProgress) -> None:
+        self.driver.take(events.Dialled(peer, progress))
+
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         self.driver.take(events.LinkOpened(peer, recognized_as_voter))
 

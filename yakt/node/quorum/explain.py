@@ -15,7 +15,7 @@ from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.reasons import WAITS_FOR_REPAIR, Reason, ReasonCode
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.certificates import CertificateTrouble
-from yakt.node.quorum import conflicts
+from yakt.node.quorum import bootstrap_reasons, conflicts
 from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
 from yakt.node.replica.driver import Driver
 from yakt.node.snapshots import OwnStore
@@ -57,6 +57,8 @@ class Explainer:
     """Returns the size of the file system with the data directory, and what is free."""
     file: str = ""
     """The path of this node's configuration, if it has one."""
+    machine_record: str = ""
+    """The path at which this machine records that the node has had a log, if there is such a place."""
 
     def explain(
         self,
@@ -131,12 +133,15 @@ class Explainer:
         me, voters = statistics.me.id, [voter.id for voter in statistics.voters]
         lost = [node for node in voters if node != me and self.link_trouble(node) is not None]
         majority = len(voters) // 2 + 1
-        needed = len(voters) if statistics.needs_all_votes else majority
+        needed = self._votes_needed()
         verdicts = statistics.verdicts
         if verdicts.own in SIDELINED or verdicts.disk_hangs:
             return Reason(ReasonCode.NO_LEADER, "no leader is known to this node")
         if verdicts.refused:
             return Reason(ReasonCode.NO_LEADER, "this node refuses to follow the current leader")
+        bootstrap = self._no_bootstrap(lost, self._peer_name)
+        if bootstrap is not None and bootstrap.code is ReasonCode.LOG_MISSING:
+            return Reason(bootstrap.code, f"no leader: {bootstrap.text}")  # A mount may cure all that follows.
         if len(voters) - len(lost) < needed and (refused := [node for node in lost if self.certificate_trouble(node)]):
             text = f"no leader: {self._peer_name(refused[0])} runs, but {self.link_trouble(refused[0])}"
             return Reason(ReasonCode.CERTIFICATE_REFUSED, text)
@@ -147,8 +152,8 @@ class Explainer:
             return Reason(ReasonCode.OTHER_LINEAGE, text)
         if (lost_disks := self._lost_disks(statistics, lost)) is not None:
             return Reason(lost_disks.code, f"no leader: {lost_disks.text}")
-        if (beside := _beside_repair(statistics)) is not None:
-            return Reason(ReasonCode.NEW_CLUSTER_WAITS, f"no leader: {beside}")
+        if bootstrap is not None:
+            return Reason(bootstrap.code, f"no leader: {bootstrap.text}")
         if len(voters) - len(lost) >= needed:
             text = (
                 f"no leader is known; {needed} of {len(voters)} voters can elect an active controller, and enough are "
@@ -156,13 +161,23 @@ class Explainer:
             )
             return Reason(ReasonCode.ELECTION_PENDING, text)
         names = " and ".join(self._peer_name(node) for node in lost)
-        if statistics.needs_all_votes:
-            return Reason(ReasonCode.NEW_CLUSTER_WAITS, f"no leader: {explain.new_cluster_waits(names)}")
         text = (
             f"no leader: writes need {majority} of {len(voters)} voters, and {names} cannot be reached; start them to "
             "end the quorum loss"
         )
         return Reason(ReasonCode.NO_MAJORITY, text)
+
+    def _votes_needed(self) -> int:
+        quorum = self.driver.core.quorum
+        return len(quorum.voters.ids) if quorum.bootstrap.needs_all_votes else quorum.voters.majority
+
+    def _no_bootstrap(self, unreachable: Collection[NodeId], name: Callable[[NodeId], str]) -> Reason | None:
+        """Return why this node bootstraps no cluster with the voters that it reaches; None if it may, or has a log."""
+        core = self.driver.core
+        obstacle = core.quorum.bootstrap.obstacle(set(core.voter_ids).difference(unreachable))
+        if obstacle is None:
+            return None
+        return bootstrap_reasons.describe(obstacle, core.me.id, name, self.machine_record)
 
     def _lost_disks(self, statistics: Statistics, unreachable: Collection[NodeId]) -> Reason | None:
         """Return advice if the running voters cannot elect a leader because their disks were replaced;
@@ -230,7 +245,7 @@ class Explainer:
         elif leader is not None:
             yield from self._write_as_follower(statistics, leader, majority)
         else:
-            yield from self._write_without_leader(statistics, majority)
+            yield from self._write_without_leader(statistics)
         if health is not None:
             yield from (_sentence(problem.text) for problem in health.problems)
             if health.tolerates:
@@ -314,7 +329,7 @@ class Explainer:
         else:
             yield f"This node, {statistics.me.id}, has applied all committed records: those below offset {applied}."
 
-    def _write_without_leader(self, statistics: Statistics, majority: int) -> Iterator[str]:
+    def _write_without_leader(self, statistics: Statistics) -> Iterator[str]:
         me, count = statistics.me.id, len(statistics.voters)
         troubles = {one.id: self.link_trouble(one.id) for one in statistics.voters if one.id != me}
         yield "A write sent here now would not commit: no leader is known to this node."
@@ -329,15 +344,16 @@ class Explainer:
                 yield f"{_capitalized(self._peer_name(node))} cannot be reached: {trouble}."
         lost = [node for node, trouble in troubles.items() if trouble is not None]
         left = count - len(lost)
-        needed = count if statistics.needs_all_votes else majority
-        if left < needed and any(map(self.certificate_trouble, lost)):
+        needed = self._votes_needed()
+        bootstrap = self._no_bootstrap(lost, "node {}".format)  # The lines above have the addresses.
+        if bootstrap is not None and bootstrap.code is ReasonCode.LOG_MISSING:
+            yield _sentence(bootstrap.text)
+        elif left < needed and any(map(self.certificate_trouble, lost)):
             yield f"{needed} of {count} voters must elect a leader: fix the certificates first."
         elif (lost_disks := self._lost_disks(statistics, lost)) is not None:
             yield _sentence(lost_disks.text)
-        elif (beside := _beside_repair(statistics)) is not None:
-            yield _sentence(beside)
-        elif left < needed and statistics.needs_all_votes:
-            yield _sentence(explain.new_cluster_waits(" and ".join(f"node {node}" for node in lost)))
+        elif bootstrap is not None:
+            yield _sentence(bootstrap.text)
         elif left < needed:
             yield (
                 f"{needed} of {count} voters must elect a leader, and only {left} {'is' if left == 1 else 'are'} "
@@ -372,19 +388,6 @@ def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] |
         )
         found.append(Reason(ReasonCode.DISK_NEARLY_FULL, text))
     return found
-
-
-def _beside_repair(statistics: Statistics) -> str | None:
-    """Explain why an empty node bootstraps no cluster, if the cause is a restored node that is not one of its
-    voters."""
-    others = set(statistics.repaired_voters) - {voter.id for voter in statistics.voters}
-    if statistics.log_end_offset or not others:
-        return None
-    return (
-        f"this node has no log, and will not bootstrap a new cluster while it is connected to node {min(others)}, "
-        f"which belongs to a restored or recovered cluster: HEALTH on node {min(others)} says why that cluster has no "
-        "leader. To bootstrap an empty cluster, stop that node"
-    )
 
 
 def _capitalized(text: str) -> str:

@@ -110,7 +110,7 @@ class DiskStatus(Enum):
     SOUND = auto()
     # The disk was replaced, and the old one's promises are lost. The node votes only if the log names the new disk.
     OTHER_DISK = auto()
-    SECOND_CLUSTER = auto()  # The disk was emptied, and the node has bootstrapped a cluster alone, or was about to.
+    SECOND_CLUSTER = auto()  # The disk was emptied, and the node has bootstrapped a cluster alone.
     SECOND_RESTORE = auto()  # Another lineage serves in place of this node's: see `gives_way`.
 
 
@@ -125,7 +125,6 @@ class Finding(Enum):
     CLUSTER_WAS_THERE = auto()
     # This node was restored or recovered, but another lineage must serve: one_file_of_a_restore_names_only_its_node
     RIVAL_RESTORE = auto()
-    JOINED = auto()  # This node had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
 
 
 NEXT_DISK_STATUS = {
@@ -135,12 +134,11 @@ NEXT_DISK_STATUS = {
     (DiskStatus.OTHER_DISK, Finding.CLUSTER_WAS_THERE): DiskStatus.SECOND_CLUSTER,
     (DiskStatus.SOUND, Finding.RIVAL_RESTORE): DiskStatus.SECOND_RESTORE,
     (DiskStatus.OTHER_DISK, Finding.RIVAL_RESTORE): DiskStatus.SECOND_RESTORE,
-    (DiskStatus.SECOND_CLUSTER, Finding.JOINED): DiskStatus.OTHER_DISK,
 }
 """The next status, by the current status and a finding. Any other finding changes nothing."""
 SIDELINED = frozenset({DiskStatus.SECOND_CLUSTER, DiskStatus.SECOND_RESTORE})
 """A node in one of these states neither votes nor leads. Only a node that is the only voter of its lineage gets here.
-SECOND_CLUSTER lasts until the node is restarted, if it has a log. SECOND_RESTORE is stored, and survives a restart."""
+SECOND_CLUSTER lasts until the node is restarted. SECOND_RESTORE is stored, and survives a restart."""
 
 
 def is_unsafe_file(node: NodeId, named: Collection[NodeId], voters: Collection[NodeId]) -> bool:

@@ -32,7 +32,7 @@ from hellos.
 
 1. No hello names a lineage. Each node stores the disks of the other two as it meets them (`on_peer_met`,
    `admit_voter`). Before the first election, a node may still come back with another disk, because nothing is lost.
-2. Node 1 stands for election. Without a log it needs the votes of *all* voters (`Quorum.needs_all_votes`). Otherwise,
+2. Node 1 stands for election. Without a log it needs the votes of *all* voters (`yakt.raft.bootstrap`). Otherwise,
    two nodes that had lost their disks could bootstrap a second cluster while the third, with all the data, is down.
 3. Node 1 wins. `on_elected` derives the lineage id from node 1's directory id, and the id goes into the LeaderChange
    record at offset 0. Anyone who knows the id can therefore recognize the first leader, or *founder*
@@ -54,9 +54,9 @@ acknowledged. If it voted now, it could elect a leader that lacks committed reco
 4. The operator runs QUORUM REPLACE. The leader writes Voters records, of which the last names the new disk, and
    `may_vote` is true again.
 
-If node 3's configuration names no other voter, the empty node bootstraps a cluster of its own instead. As soon as it
-meets a node that knows its id by another disk, it becomes `SECOND_CLUSTER` and stops leading (`on_stranger_met`,
-`on_not_recognized`; transcript `first_node_returns_with_an_empty_disk`).
+If node 3's configuration names no other voter, and no other node connects in time, the empty node bootstraps a cluster
+of its own instead. As soon as it meets a node that knows its id by another disk, it becomes `SECOND_CLUSTER` and stops
+leading (`on_stranger_met`, `on_not_recognized`; transcript `first_node_returns_with_an_empty_disk`).
 
 **A restore.** The operator restores a backup on nodes 1 and 2, while node 3 is down and keeps its old directory
 (`old_node_returns_to_a_restored_cluster`).
@@ -150,7 +150,7 @@ class Trust:
     log: RaftLog
     peers_max: int
     lineage_id: Uuid  # the lineage of the log; while that is empty, of the epoch
-    named_in_file: tuple[NodeId, ...]  # the voters of the configuration, which are only told to the others
+    named_in_file: tuple[NodeId, ...]  # the voters of the configuration, for hellos and `yakt.raft.bootstrap`
     disk_status: DiskStatus = attrs.field(default=DiskStatus.SOUND, init=False)
     peers: dict[NodeId, Peer] = attrs.Factory(dict)
     distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # Sender.OTHER_LINEAGE, .OTHER_DISK or .LACKS_COMMITTED
@@ -176,7 +176,7 @@ class Trust:
             effects.add(SaveGivenWay(None))
 
     def on_file_changed(self, voters: Collection[NodeId]) -> None:
-        """Record the voters that the configuration file names now. Hellos report them; they decide nothing here."""
+        """Record the voters that the configuration file names now. The voter set stays as it is."""
         self.named_in_file = tuple(sorted(voters))
 
     def note(self, finding: Finding) -> None:
@@ -196,7 +196,7 @@ class Trust:
 
     @property
     def my_hello(self) -> PeerState:
-        """What this node says in its hello, except for `has_leader`, `epoch` and `log_end_offset`."""
+        """What this node says in its hello, except for the fields that `RaftCore.standing` adds."""
         lineage_id = self.lineage_id if self.log.end_offset else None
         return PeerState(
             lineage_id, self.voters.ids, self.voters.record_offset, self.named_in_file, self._known_disks()
@@ -357,6 +357,11 @@ class Trust:
 
         self.judge_peers()
 
+    def renew_hellos(self, effects: Effects) -> None:
+        """Send all peers a new hello, because the last one would keep them from bootstrapping a cluster."""
+        for node in self.peers:
+            _reconnect(effects, node)
+
     def _remember_peer(self, replica: ReplicaKey, hello: PeerState | None, now: Instant) -> Peer:
         """Replace what is known about a node by its new hello. `peers` stays in the order of the hellos."""
         self.strangers.pop(replica.id, None)
@@ -418,7 +423,7 @@ class Trust:
         me = self.me
         own_ids = (_lineage_founded_by(me), me.directory_id)  # The second is the id after `on_not_recognized`.
         has_founded_alone = self.voters.ids == (me.id,) and self.lineage_id in own_ids
-        if has_founded_alone and self._knows_other_disk(hello):
+        if has_founded_alone and self.log.end_offset and self._knows_other_disk(hello):
             self.note(Finding.CLUSTER_WAS_THERE)
 
     def compare_lineages(self, effects: Effects, mine: PeerState, hello: PeerState | None) -> None:
@@ -483,10 +488,11 @@ class Trust:
         return any(founder.hello is not None and self.me in founder.hello.disks for founder in founders)
 
     def _stop_second_cluster(self, effects: Effects) -> None:
-        """Sideline this only voter, because an older cluster knows its id by another disk."""
-        self.note(Finding.CLUSTER_WAS_THERE)
+        """Stop this only voter from leading, because an older cluster knows its id by another disk."""
         if not self.log.end_offset:
-            return  # Nothing is written yet, so this node can still join that cluster.
+            self.note(Finding.KNOWN_BY_OTHER_DISK)  # Nothing is written yet, so this node can still join that cluster.
+            return
+        self.note(Finding.CLUSTER_WAS_THERE)
 
         # The lineage ids have not told the two clusters apart, and their offsets and epochs may look alike.
         # Rename this lineage to an id that no other node has, so that the two sides become strangers.
@@ -554,7 +560,7 @@ class Trust:
 
         A first leader gives its lineage an id only under two conditions. Otherwise the id is zero.
 
-        - All voters have voted for it, which shows that it has no rival. `Quorum.needs_all_votes` ensures that, unless
+        - All voters have voted for it, which shows that it has no rival. `yakt.raft.bootstrap` ensures that, unless
           `voters.is_in_log`. With an empty log, that means that the voters come from a 0-0 checkpoint: the snapshot at
           offset 0 and epoch 0 that formatting a directory can write. A majority is then enough to elect a leader.
           An only voter has all votes in any case, and needs the id to recognize a mistake (`on_stranger_met`).
@@ -566,13 +572,6 @@ class Trust:
             can_name = have_all_voted and can_all_store_id
             self._enter_lineage(effects, _lineage_founded_by(self.me) if can_name else ZERO_UUID, self.voters.ids)
         self._store_unproven(effects)
-
-    def repaired_voters(self, linked: Collection[NodeId]) -> tuple[NodeId, ...]:
-        """Return the nodes in `linked` that are voters of a restored or recovered cluster.
-
-        While there are any, no cluster may be bootstrapped.
-        """
-        return tuple(sorted(node for node in linked if rules.votes_in_repair(node, self._hello_of(node))))
 
     def must_meet_again(self, leader_id: NodeId) -> bool:
         """Whether this node has no log, and the last hello of its leader was too early to name a lineage."""
@@ -609,7 +608,6 @@ class Trust:
 
     def _adopt_from_hello(self, effects: Effects, hello: PeerState, first: LeaderChange | None) -> None:
         """Take the voters and their disks from the leader's hello, in place of what this node has assumed so far."""
-        self.note(Finding.JOINED)
         # If the leader's voters come from a Voters record, this node will replay that record in due course. Until
         # then, it needs the voters that the log starts with.
         # So it does if the leader was still empty at its hello, which then only repeats a file that may be wrong.

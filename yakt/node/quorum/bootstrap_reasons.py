@@ -1,0 +1,64 @@
+"""Explains why a node without a log bootstraps no cluster, and what to do. Pure; `yakt.raft.bootstrap` decides."""
+
+from collections.abc import Callable
+from typing import assert_never
+
+from yakt.ids import NodeId
+from yakt.metadata.reasons import Reason, ReasonCode
+from yakt.queries.explain import new_cluster_waits
+from yakt.raft.bootstrap import Cause, Obstacle
+
+
+def describe(obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], machine_record: str) -> Reason:
+    """Return the reason for HEALTH. `machine_record` is the path of this machine's record of the cluster."""
+    names = " and ".join(map(name_of, obstacle.nodes))
+    match obstacle.cause:
+        case Cause.LOG_MISSING if me in obstacle.nodes:
+            return own_log_missing(machine_record)
+        case Cause.LOG_MISSING:
+            return Reason(
+                ReasonCode.LOG_MISSING,
+                f"this node has no log, and will not bootstrap an empty cluster, because {names} had a log of this "
+                "cluster before. Check that the data disks are mounted on all nodes, and run HEALTH there",
+            )
+        case Cause.CLUSTER_EXISTS:
+            return Reason(
+                ReasonCode.NEW_CLUSTER_WAITS,
+                f"this node has no log, and waits to join the cluster that it has found on {names}: HEALTH on node "
+                f"{obstacle.nodes[0]} says why that cluster has no leader. Only to give up its metadata for an empty "
+                "cluster, stop the nodes that have a log, move their data directories away, and start them again",
+            )
+        case Cause.NO_ANSWER:
+            return Reason(
+                ReasonCode.NEW_CLUSTER_WAITS,
+                f"this node has no log, and will not bootstrap a cluster yet, because {names} accepted a connection "
+                "without answering, and may have this cluster's log. Restart a node that hangs; this node's log shows "
+                "any other cause. If that is no node of this cluster, delete it from `voters` in this node's file",
+            )
+        case Cause.RIVAL:
+            return Reason(
+                ReasonCode.NEW_CLUSTER_WAITS,
+                f"this node has no log, and waits to join {names}, which will bootstrap the cluster with other "
+                f"voters: HEALTH on node {obstacle.nodes[0]} says what that node waits for",
+            )
+        case Cause.STILL_ASKING:
+            return Reason(
+                ReasonCode.ELECTION_PENDING,
+                f"this node has no log, and waits a moment to hear from {names or 'other nodes'} whether its cluster "
+                "exists already",
+            )
+        case Cause.VOTERS_MISSING:
+            return Reason(ReasonCode.NEW_CLUSTER_WAITS, new_cluster_waits(names))
+        case _:
+            assert_never(obstacle.cause)
+
+
+def own_log_missing(machine_record: str) -> Reason:
+    """Return the reason of a node whose own machine has recorded a log."""
+    return Reason(
+        ReasonCode.LOG_MISSING,
+        "this machine has had a log of this cluster, but the data directory has none: check that its disk is mounted. "
+        "This node joins the other nodes if they have a log, but does not bootstrap an empty cluster. If most disks "
+        "are lost, use `yakt recover` or `yakt snapshot restore`. Only to start an empty cluster on purpose, which "
+        f"gives up the brokers' partitions, delete {machine_record} and do the same on the other nodes",
+    )
