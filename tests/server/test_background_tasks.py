@@ -49,6 +49,7 @@ from yakt.server import kafka_listener, memory, node, reading, service_manager
 from yakt.server.certificates import CertificateKeeper
 from yakt.server.crash_detection import CrashDetection
 from yakt.server.own_file import OwnFile
+from yakt.storage.files import OsFiles
 from yakt.storage.format import LOG_DIRECTORY
 
 SUPERVISED = {
@@ -325,6 +326,6 @@ async def test_the_watcher_of_free_space_reports_new_room_after_it_was_started_a
     driver = Cluster(size=1, trio_clock=True).up()[0].driver
     driver.take(RoomChanged(False))  # by the run that has failed
     (tmp_path / LOG_DIRECTORY).mkdir()
-    nursery.start_soon(node.watch_room, tmp_path, driver)
+    nursery.start_soon(node.watch_room, OsFiles(tmp_path), driver)
     with trio.fail_after(HANGS_S):
         await until(lambda: not driver.core.statistics(driver.environment.now()).verdicts.lacks_room)

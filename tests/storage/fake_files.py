@@ -149,6 +149,12 @@ class FakeFiles:
     def keep_lock(self) -> str | None:
         return None if self._locked else "the directory is not locked"
 
+    def check_not_replaced(self) -> None:
+        pass
+
+    def try_new_file(self, data: bytes) -> None:
+        pass
+
     def status(self, name: str) -> FileStatus:
         if (error := self.fail("status", name)) is not None:
             raise error

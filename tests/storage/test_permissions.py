@@ -90,10 +90,10 @@ def test_a_mode_that_cannot_be_changed_is_a_warning(code: int, tmp_path: Path, m
     directory.open().close()
     directory.root.chmod(0o755)
 
-    def refuse(path: Path, mode: int) -> None:
+    def refuse(path: str, mode: int, dir_fd: int) -> None:
         raise OSError(code, os.strerror(code))
 
-    monkeypatch.setattr(Path, "chmod", refuse)
+    monkeypatch.setattr(os, "chmod", refuse)
     [note] = directory.open().recovered.notes
     assert note.startswith(f"{directory.root}: its mode is 0755 and cannot be changed to 0700: ")
 

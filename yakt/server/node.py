@@ -150,7 +150,7 @@ async def _serve(
     has_empty_log = driver.core.log_end_offset == 0
     driver.start()
     start_links(nursery, environment.links, listeners.peer, local)
-    start_supervised(nursery, "free space", watch_room, node.config.node.data, driver)
+    start_supervised(nursery, "free space", watch_room, local.store.files.system, driver)
     start_supervised(nursery, "snapshots", local.snapshots.run)
     nursery.start_soon(local.scrubber.run)
     start_supervised(nursery, "history", local.history.run)

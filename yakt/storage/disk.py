@@ -57,7 +57,16 @@ class FileSystem(Protocol):
     def unlock(self) -> None: ...
 
     def keep_lock(self) -> str | None:
-        """Take the lock again if its file is gone. Returns None, or why the directory must not be changed."""
+        """Take the lock again if its file is gone. Returns None, or why the directory must not be changed.
+
+        Raises DirectoryReplacedError, like `check_not_replaced`.
+        """
+
+    def check_not_replaced(self) -> None:
+        """Raise DirectoryReplacedError if the path leads to another data directory than the one last locked."""
+
+    def try_new_file(self, data: bytes) -> None:
+        """Write a file beside the log, which is neither synced nor kept."""
 
     def status(self, name: str) -> FileStatus: ...
 

@@ -66,6 +66,12 @@ class DryRunFiles:
     def keep_lock(self) -> str | None:
         return None
 
+    def check_not_replaced(self) -> None:
+        """Do nothing, because a dry run takes no lock."""
+
+    def try_new_file(self, data: bytes) -> None:
+        """Do nothing, because a dry run writes nothing."""
+
     def status(self, name: str) -> FileStatus:
         contents = self._contents(name)
         return FileStatus(contents.size, contents)

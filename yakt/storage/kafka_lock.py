@@ -30,10 +30,15 @@ _SHARED_ON_WHOLE_FILE = struct.pack("hhqqi0q", fcntl.F_RDLCK, os.SEEK_SET, 0, 0,
 
 
 class KafkaLock:
-    """The lock on `.lock` in `directory`. Its methods may be called from several threads."""
+    """The lock on `.lock` in `directory`. Its methods may be called from several threads.
 
-    def __init__(self, directory: Path) -> None:
+    With `dir_fd`, the lock stays in that open directory, wherever the path leads later.
+    """
+
+    def __init__(self, directory: Path, dir_fd: int | None = None) -> None:
         self._path = directory / fmt.KAFKA_LOCK
+        self._dir_fd = dir_fd
+        self._name = self._path if dir_fd is None else Path(fmt.KAFKA_LOCK)
         self._file: int | None = None
         self._has_created_file = False
         self._mutex = threading.Lock()
@@ -44,11 +49,11 @@ class KafkaLock:
         Without `create`, nothing happens if there is no file and the lock is not held.
         """
         with self._mutex:
-            if is_at(self._file, self._path):
+            if is_at(self._file, self._name, self._dir_fd):
                 return
-            has_created_file = (create or self._file is not None) and _create(self._path)
+            has_created_file = (create or self._file is not None) and _create(self._name, self._dir_fd)
             try:
-                handle = os.open(self._path, _READ)
+                handle = os.open(self._name, _READ, dir_fd=self._dir_fd)
             except FileNotFoundError:
                 if create:
                     raise
@@ -73,9 +78,9 @@ class KafkaLock:
         with self._mutex:
             if self._file is None:
                 return
-            if (delete or self._has_created_file) and is_at(self._file, self._path):
+            if (delete or self._has_created_file) and is_at(self._file, self._name, self._dir_fd):
                 with suppress(OSError):  # A file without a lock stops nobody.
-                    self._path.unlink()
+                    os.unlink(self._name, dir_fd=self._dir_fd)
             os.close(self._file)
             self._file = None
 
@@ -94,17 +99,17 @@ def unusable_lock(directory: Path, error: OSError) -> StorageError:
     )
 
 
-def _create(path: Path) -> bool:
+def _create(path: Path, dir_fd: int | None) -> bool:
     """Create the file, unless it exists. Returns whether it was created.
 
     The file outlasts a crash of the node, and Kafka must open it for writing after a rollback. So it gets the owner of
     the directory, and is open to whoever may write to the directory.
     """
-    directory = path.parent.stat()
+    directory = os.stat(path.parent, dir_fd=dir_fd)
     writable = directory.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
     readable = writable << 1
     try:
-        handle = os.open(path, _READ | os.O_CREAT | os.O_EXCL, 0o600)
+        handle = os.open(path, _READ | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=dir_fd)
     except FileExistsError:
         return False
     with suppress(OSError):  # Not every file system has permissions, and only root may give a file away.

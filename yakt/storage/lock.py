@@ -31,11 +31,12 @@ class DirectoryLock:
         """The directory stays open, so that a new directory cannot get its inode number."""
         self._mutex = threading.Lock()
 
-    def acquire(self) -> str | None:
-        """Take the lock. Returns None, or who holds it. Raises OSError."""
+    def acquire(self, dir_fd: int | None = None) -> str | None:
+        """Take the lock, in the directory `dir_fd` if that is given. Returns None, or who holds it. Raises OSError."""
+        parent = self._path.parent if dir_fd is None else "."
         with ExitStack() as on_failure:
             on_failure.callback(self.release)
-            self._directory = os.open(self._path.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+            self._directory = os.open(parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=dir_fd)
             self._file = self._open_file()
             if not _try_flock(self._file):
                 return _holder(self._file)
@@ -86,10 +87,10 @@ class DirectoryLock:
         return os.open(self._path.name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600, dir_fd=self._directory)
 
 
-def is_at(handle: int | None, path: Path) -> bool:
+def is_at(handle: int | None, path: Path, dir_fd: int | None = None) -> bool:
     """Whether `path` leads to this open file. An error such as EIO is no sign that the file was moved."""
     try:
-        return handle is not None and os.path.samestat(os.stat(path), os.fstat(handle))
+        return handle is not None and os.path.samestat(os.stat(path, dir_fd=dir_fd), os.fstat(handle))
     except OSError as exc:
         return not isinstance(exc, FileNotFoundError | NotADirectoryError)
 

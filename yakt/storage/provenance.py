@@ -9,6 +9,7 @@ The directory is read before it is locked or checked. What cannot be read counts
 """
 
 import enum
+import os
 from contextlib import suppress
 from pathlib import Path
 
@@ -40,10 +41,10 @@ def find_provenance(directory: Path) -> Provenance:
         return Provenance.KAFKA_OR_UNKNOWN
 
 
-def remember_bootstrap(directory: Path) -> None:
+def remember_bootstrap(dir_fd: int) -> None:
     """Record that YAKt has bootstrapped the cluster. If the record is lost, the node merely holds a needless lock."""
     with suppress(OSError):
-        (directory / fmt.BOOTSTRAPPED).touch(0o600)
+        os.close(os.open(fmt.BOOTSTRAPPED, os.O_WRONLY | os.O_CREAT, 0o600, dir_fd=dir_fd))
 
 
 def _find(directory: Path) -> Provenance:

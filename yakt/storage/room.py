@@ -4,12 +4,7 @@ An idle node only overwrites bytes, which works on a full disk. Without this che
 the next election.
 """
 
-import shutil
-import tempfile
-from pathlib import Path
-
-from yakt.storage import format as fmt
-from yakt.storage.disk import Space
+from yakt.storage.disk import FileSystem, Space
 
 FREE_BYTES_MIN = 128 << 10
 RESERVE_BYTES = 64 << 20
@@ -31,18 +26,16 @@ def can_spare(space: Space, size: int) -> bool:
     return not space.total_bytes or space.free_bytes - size >= min(space.total_bytes // 5, RESERVE_BYTES)
 
 
-def why_no_room(directory: Path) -> str | None:
+def why_no_room(files: FileSystem) -> str | None:
     """Return why the node could not store a vote and records now, or None.
 
     This function blocks, and may run in any thread.
     """
     try:
-        usage = shutil.disk_usage(directory)
-        if usage.total and usage.free < FREE_BYTES_MIN:
-            return f"{usage.free} bytes are free"
-        # Only a new file shows that inodes or a quota are used up. It has no name, and is never synced.
-        with tempfile.TemporaryFile(dir=directory / fmt.LOG_DIRECTORY, suffix=fmt.TEMPORARY) as file:
-            file.write(_BLOCK)
+        space = files.space()
+        if space.total_bytes and space.free_bytes < FREE_BYTES_MIN:
+            return f"{space.free_bytes} bytes are free"
+        files.try_new_file(_BLOCK)  # Only a new file shows that inodes or a quota are used up.
     except OSError as exc:
         return f"a new file cannot be written: {exc.strerror}"
     return None

@@ -59,17 +59,20 @@ def restore(
     directory = config.node.data
     check_empty(directory)
     voters = {voter.id: str(voter.address) for voter in config.cluster.voters}
+    files = OsFiles(directory)
     try:
-        write_directory(OsFiles(directory), image, state, config.cluster.id, config.node.id, tuple(voters), only_voter)
+        write_directory(files, image, state, config.cluster.id, config.node.id, tuple(voters), only_voter)
     except DirectoryInUseError:
         raise
     except BaseException:
+        files.check_not_replaced()
         for name in (fmt.META_PROPERTIES, fmt.LINEAGE):
             with contextlib.suppress(OSError):
                 (directory / name).unlink(missing_ok=True)
                 (directory / f"{name}{fmt.TEMPORARY}").unlink(missing_ok=True)
         shutil.rmtree(directory / fmt.LOG_DIRECTORY, ignore_errors=True)
         raise
+    files.check_not_replaced()
     # The first start would do this too. Doing it now reports any problem while the operator is still here.
     open_store(directory, config.cluster.id, config.node.id, random_uuid, voters=voters).close()
 

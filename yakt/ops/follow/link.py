@@ -195,6 +195,7 @@ class KafkaLink(Environment):
             return messages.FetchSnapshotResponse(error=gone, leader_id=leader.id, epoch=leader.epoch)
         end_offset = self._store.end_offset
         if end_offset and part.position + len(part.unaligned_records) == part.size:  # The core will delete the log.
+            self._store.files.system.check_not_replaced()
             kept_in = directory.keep_history(self._data, end_offset)
             logger.warning(
                 "Kafka no longer has the next records, so the history has a gap; yakt open reads the part before it",

@@ -154,6 +154,7 @@ async def _follow_one_lineage(
             nursery.cancel_scope.cancel()
         if contradiction is not None:
             store.truncate(driver.core.high_watermark)
+            store.files.system.check_not_replaced()
             kept_in = directory.keep_history(data, store.end_offset)
             logger.warning(
                 "Kafka's log contradicts what it had committed, so this node starts over; yakt open reads the old log",
@@ -168,6 +169,7 @@ async def _follow_one_lineage(
             listener.close()
     store.close()
     if contradiction is not None:
+        store.files.system.check_not_replaced()
         directory.forget_log(data)
     return config
 
@@ -191,6 +193,7 @@ async def _trim_histories(config: Config, store: Store) -> None:
     while True:
         used = store.statistics()
         left = config.log.retention_bytes - used.log_bytes - used.snapshot_bytes
+        store.files.system.check_not_replaced()
         try:
             directory.trim_histories(config.node.data, left, time.time() - config.log.retention_ms / 1000)
         except OSError as exc:
