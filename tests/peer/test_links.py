@@ -599,3 +599,19 @@ async def test_a_leader_that_removes_itself_still_answers_forwarded_commands() -
             while ("answered", 2, response, 1) not in one.events:
                 await trio.lowlevel.checkpoint()
             nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize(
+    ("other", "progress"),
+    [
+        (None, ["STARTED", "FAILED"]),
+        (identity(2), ["STARTED", "CONNECTED"]),
+        (attrs.evolve(identity(2), cluster_id="another"), ["STARTED", "CONNECTED", "OTHER_CLUSTER", "FAILED"]),
+    ],
+)
+async def test_the_core_learns_whether_a_peer_is_down_or_of_another_cluster(nursery, mock_clock, other, progress):
+    network = Network()
+    node = Node(identity(1), {2: network.dial(2)})
+    start(nursery, network, node, *([] if other is None else [Node(other, {})]))
+    await quiet()
+    assert [(peer, step.name) for peer, step in node.dial_progress] == [(2, name) for name in progress]
