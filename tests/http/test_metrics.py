@@ -2,16 +2,21 @@
 
 import http.client
 import re
+import socket
 import ssl
 from contextlib import closing
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from tests.http.nodes import open_nodes, until
+from tests.kafka.requests import fetching
+from yakt.kafka import apis, codec
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.secure import secured
+from yakt.wire.frame import encode_frame
 
 TOOLS = Path(__file__).parents[2] / "tools"
 
@@ -38,7 +43,8 @@ async def test_the_dashboard_and_the_alerts_ask_for_metrics_that_exist(tmp_path:
         asked = set(re.findall(r"\b(?:yakt|process)_\w+", text))
         assert len(asked) > 10
         # A healthy voter has no samples of these. Tests of failures and of `yakt follow` ask for them.
-        assert asked - {"yakt_follow_last_fetch_seconds", "yakt_health_codes", "yakt_broker_signs"} <= served, file
+        only_in_trouble = {"yakt_health_codes", "yakt_broker_signs", "yakt_foreign_broker"}
+        assert asked - {"yakt_follow_last_fetch_seconds", *only_in_trouble} <= served, file
 
 
 @pytest.mark.processes
@@ -65,6 +71,17 @@ def test_an_unclean_election_is_counted_and_the_history_explains_it(tmp_path):
         assert "\nyakt_unclean_leader_elections_total 1.0\n" in leader.get("/metrics").body
         *_, offline, elected, _ok = leader.lines("HISTORY t:0")
         assert (offline["isr"], elected["leader"]) == ([11], 12)
+
+
+@pytest.mark.processes
+def test_a_broker_of_another_lineage_is_named(tmp_path):
+    with open_nodes(tmp_path, count=1) as nodes:
+        leader = nodes.leader()
+        request = codec.encode_request(apis.FETCH, 17, 1, "11", replace(fetching(1, 100_000, 1), cluster_id=None))
+        with socket.create_connection(("127.0.0.1", leader.config.kafka.listen.port)) as connection:
+            connection.sendall(b"".join(encode_frame((request,))))
+            until(lambda: 'yakt_foreign_broker{broker="11"} 1.0' in leader.get("/metrics").body)
+        assert leader.get("/readyz").status == 200
 
 
 @pytest.mark.processes

@@ -196,7 +196,7 @@ async def test_a_fetch_below_version_18_learns_of_a_commit_at_once(
 
 async def test_fetching_a_snapshot_that_does_not_exist(server: KafkaServer) -> None:
     client = await server.connect()
-    partition = fetch.FetchSnapshotPartition(0, 1, fetch.FetchedSnapshotId(77, 1), 0)
+    partition = fetch.FetchSnapshotPartition(0, 1, fetch.FetchedSnapshotId(1, 1), 0)
     request = fetch.FetchSnapshotRequest(
         CLUSTER_ID, 11, 1000, (fetch.FetchSnapshotTopic("__cluster_metadata", (partition,)),)
     )

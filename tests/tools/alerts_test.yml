@@ -155,6 +155,20 @@ tests:
           - { labels: '{job="yakt"}', value: 1 }
           - { labels: '{job="yakt-2"}', value: 1 }
 
+  - name: a broker of another lineage is refused for two minutes
+    interval: 30s
+    input_series:
+      - { series: 'yakt_foreign_broker{job="yakt", instance="a", broker="11"}', values: '1x4 stale' }
+      - { series: 'yakt_foreign_broker{job="yakt", instance="b", broker="11"}', values: '1x4 stale' }
+    promql_expr_test:
+      - expr: count by (broker) (ALERTS{alertstate="firing", alertname="YaktBrokerOtherLineage"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{broker="11"}', value: 1 }
+      - expr: ALERTS{alertname="YaktBrokerOtherLineage"}
+        eval_time: 4m
+        exp_samples: []
+
   - name: a clone runs beside a follower for five minutes, and another cluster has another problem
     interval: 30s
     input_series:

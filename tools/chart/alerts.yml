@@ -67,6 +67,15 @@ groups:
             An old node has returned after a restore or a recovery, or a restored one reaches this cluster. Clients of the
             wrong side see stale data. `yakt health` names the nodes. Stop those of the lineage that you do not want.
 
+      - alert: YaktBrokerOtherLineage
+        expr: max by (job, broker) (yakt_foreign_broker) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: broker {{ $labels.broker }} is refused: it has metadata that this cluster never committed."
+          description: >-
+            If the nodes run on empty or wrong disks, stop them and bring the real disks back, or restore from the broker's
+            metadata log. Empty the broker only if it is a leftover of an earlier cluster. `yakt health` has the details.
+
       - alert: YaktVoterFileUnsafe
         expr: max by (job, voter) (yakt_quorum_voter_file_unsafe) > 0
         for: 15m

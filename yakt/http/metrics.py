@@ -188,6 +188,14 @@ class MetricsPage(Collector):
         for code, count in Counter(self._codes).items():
             by_code.add_metric([code], count)
         yield by_code
+        foreign = GaugeMetricFamily(
+            "yakt_foreign_broker",
+            "1 for each broker that is refused, because it has metadata that this cluster never committed.",
+            labels=["broker"],
+        )
+        for broker_id in self._service.foreign_brokers():
+            foreign.add_metric([str(broker_id)], 1)
+        yield foreign
         text = (
             "1 for each voter whose configuration omits other voters, so that it could bootstrap a new "
             "cluster from an empty disk (split brain)."

@@ -21,6 +21,7 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.handlers import HANDLERS
 from yakt.kafka.login import SaslLogin, illegal_authenticate
 from yakt.kafka.messages import connections as wire
+from yakt.kafka.messages.brokers import BrokerRegistrationRequest
 from yakt.kafka.plan import Plan, attempt, error_of, error_response
 from yakt.kafka.repeated_fetch import RepeatedFetch
 from yakt.kafka.request_context import Caller, FindAddress, RequestContext
@@ -52,6 +53,8 @@ that wait.
 The response's `throttle_time_ms` cannot replace the delay. After a throttle of 1.5 s, brokers of 3.9.1 and 4.4.0 let
 their next heartbeat time out before it was sent, even with the default interval.
 """
+_KAFKAS_SOFTWARE = "apache-kafka-java"
+"""How Kafka's brokers name themselves in ApiVersions. Simulated brokers do not fetch under their own id."""
 _Fetch = TypeVar("_Fetch", FetchRequest, FetchSnapshotRequest)
 _FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
@@ -119,6 +122,7 @@ class Dispatcher:
         """The longest that a registration or a heartbeat has taken on this connection. A broker has the same timeout
         for both."""
         self._last_caller = Caller("", address)
+        self._software = ""
         self._observer: Observer | None = None
         self._last_high_watermark: Offset | None = None
         self._last_fetch: tuple[Header, FetchRequest] | None = None
@@ -232,12 +236,16 @@ class Dispatcher:
                     return illegal_authenticate("Clients do not log in with SASL at this listener")
                 return await self.login.authenticate(body)
             case apis.API_VERSIONS:
+                self._software = body.client_software_name
                 settings = self._settings
                 return api_versions.api_versions(
                     body, header.version, self._service.image, settings.cluster_id, has_sasl=settings.has_sasl
                 )
             case apis.ENVELOPE:
                 return await self._open(body)
+            case apis.BROKER_REGISTRATION:
+                if (refusal := await self._check_lineage(body)) is not None:
+                    return error_response(header.api, None, refusal)
             case apis.DESCRIBE_CLUSTER:
                 with trio.move_on_after(DESCRIBE_LEADER_TIMEOUT_S):
                     while self._service.leader_id is None:
@@ -256,6 +264,18 @@ class Dispatcher:
         if header.api is apis.BROKER_HEARTBEAT or header.api is apis.BROKER_REGISTRATION:
             self._patience_s = max(self._patience_s, trio.current_time() - began)
         return response
+
+    async def _check_lineage(self, request: BrokerRegistrationRequest) -> RefusedError | None:
+        """Why a registration must not reach the controller."""
+        try:
+            will_fetch = self._software == _KAFKAS_SOFTWARE
+            await self._service.check_broker_lineage(request.broker_id, request.log_dirs, will_fetch=will_fetch)
+        except RefusedError as refusal:
+            if not self._service.is_controller:  # Only this error makes the broker look for another node.
+                return NotLeaderError(self._service.leader_id)
+            self._note_refused(request.broker_id, refusal)
+            return refusal
+        return None
 
     async def _hold_heartbeat(self, began: float, *, is_caught_up: bool) -> None:
         """Delay the heartbeat response of a broker that is catching up; see HELD_HEARTBEAT_S."""

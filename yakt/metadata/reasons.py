@@ -56,6 +56,7 @@ class ReasonCode(StrEnum):
     FILE_UNREADABLE = auto()
     # Logs that contradict one another
     OTHER_LINEAGE = auto()
+    BROKER_OTHER_LINEAGE = auto()
     SECOND_CLUSTER = auto()
     SECOND_RESTORE = auto()
     FALSE_LEADER = auto()

@@ -18,11 +18,13 @@ from yakt.image.recent_changes import CHANGES_MAX
 from yakt.logger import logger
 from yakt.metadata.reasons import Reason
 from yakt.metadata.records import Record
+from yakt.metadata.request import Options
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
 from yakt.node.local_node import LocalNode
 from yakt.node.observers.fetches import Observers
+from yakt.node.observers.foreign_brokers import ForeignBrokers
 from yakt.node.quorum.election_log import ElectionLog
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.driver import Driver
@@ -175,7 +177,9 @@ def build_service(
         expect_peer=expect_peer,
     )
     keep_driving(driver, nursery)
-    observers = Observers(driver)
+    foreign = ForeignBrokers(driver, store.foreign_logs, partial(node.confirm, Options()), in_thread)
+    node.refused_broker_ids = foreign.refused_ids
+    observers = Observers(driver, foreign)
     driver.on_commit, driver.on_leader_change = observers.release_all, node.leadership.wake
 
     def drop_caches() -> None:

@@ -8,7 +8,7 @@ import msgspec
 
 from yakt.budget import Backlog
 from yakt.errors import RefusedError
-from yakt.ids import NodeId, Offset
+from yakt.ids import NodeId, Offset, Uuid
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Result
 from yakt.metadata.moments import Moment
@@ -147,6 +147,10 @@ class MetadataService(Protocol):
         """How many logins this node has refused, at all listeners, by reason."""
         ...
 
+    def foreign_brokers(self) -> list[int]:
+        """The ids of the brokers that this node refuses because they have another lineage, ascending."""
+        ...
+
     def backlogs(self) -> Sequence[Backlog]:
         """The work that is queued at this node, for each kind of work."""
         ...
@@ -262,6 +266,13 @@ class ControllerService(MetadataService, Protocol):
         credential must not have changed since the challenge.
 
         Raises RefusedError: UNAUTHENTICATED, after a delay, or OVERLOADED, even if the proof is correct.
+        """
+        ...
+
+    async def check_broker_lineage(self, broker_id: int, directories: Sequence[Uuid], *, will_fetch: bool) -> None:
+        """Raise RefusedError if a broker must not register, because its fetches show a log of another lineage.
+
+        With `will_fetch`, the leader first waits a few seconds for a fetch of that broker, unless it has seen one.
         """
         ...
 

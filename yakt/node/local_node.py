@@ -21,6 +21,7 @@ from yakt.metadata.request import Request
 from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
 from yakt.node.observers.catch_up_slots import CatchUpSlots
+from yakt.node.observers.foreign_brokers import describe_foreign
 from yakt.node.overload import SLOTS, describe_overload
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.request_groups import WriteGroup
@@ -49,6 +50,8 @@ class LocalNode(ReplicaView):
     """By node id, for HEALTH: how that node differs from this one where it should not, and whether it runs twice."""
     certificate_troubles: Callable[[], list[Reason]] = list
     """Returns, for HEALTH, why others cannot connect: certificates and advertised addresses."""
+    refused_broker_ids: Callable[[], list[int]] = list
+    """Returns `foreign_brokers`."""
     connected_profiles: Callable[[], Mapping[int, NodeProfile | None]] = dict
     """Returns `node_profiles`."""
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None
@@ -88,7 +91,15 @@ class LocalNode(ReplicaView):
 
     def strain(self) -> list[Reason]:
         own = describe_overload(self.backlogs()) + self.driver.faults.troubles() + self.scrubber.troubles()
-        return own + self.explainer.stuck_brokers()
+        return own + self.explainer.stuck_brokers() + self.foreign_broker_troubles()
+
+    def foreign_brokers(self) -> list[int]:
+        return self.refused_broker_ids()
+
+    def foreign_broker_troubles(self) -> list[Reason]:
+        """HEALTH's reason about `foreign_brokers`, if there are any."""
+        broker_ids = self.foreign_brokers()
+        return [describe_foreign(broker_ids)] if broker_ids else []
 
     def _may_be_joining(self) -> bool:
         """Whether this node's log is empty, and a leader may still tell it that it is not a voter.

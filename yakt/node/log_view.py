@@ -162,6 +162,10 @@ class LogView(ABC):
         """The crash detection, if it is enabled and this node is the active controller."""
         return None
 
+    def foreign_brokers(self) -> list[int]:
+        """The ids of the brokers that this node refuses because they have another lineage, ascending."""
+        return []
+
     def backlogs(self) -> list[budget.Backlog]:
         """The work that is queued at this node, for each kind of work."""
         return budget.backlogs()

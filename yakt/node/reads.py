@@ -111,6 +111,10 @@ class ReadService:
         """See `MetadataService.refused_logins`."""
         return self._passwords.refused
 
+    def foreign_brokers(self) -> list[int]:
+        """See `MetadataService.foreign_brokers`."""
+        return self.view.foreign_brokers()
+
     def backlogs(self) -> Sequence[budget.Backlog]:
         """See `MetadataService.backlogs`."""
         return self.view.backlogs()

@@ -6,7 +6,7 @@ from contextlib import suppress
 import trio
 
 from yakt.errors import RefusedError
-from yakt.ids import Offset
+from yakt.ids import Offset, Uuid
 from yakt.image.access import AccessRules, Viewer
 from yakt.metadata import queries
 from yakt.metadata.answers import Answer, Result
@@ -114,6 +114,10 @@ class NodeService(ReadService):
     def note_refused_broker(self, broker_id: int, address: str, refusal: RefusedError) -> None:
         """See `ControllerService.note_refused_broker`."""
         self.driver.refused_brokers.note(broker_id, address, refusal, self.applied_end_offset)
+
+    async def check_broker_lineage(self, broker_id: int, directories: Sequence[Uuid], *, will_fetch: bool) -> None:
+        """See `ControllerService.check_broker_lineage`."""
+        await self.observers.foreign.check_registration(broker_id, directories, will_fetch=will_fetch)
 
     def open_observer(self) -> LogObserver:
         """See `ControllerService.open_observer`."""

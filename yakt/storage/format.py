@@ -13,7 +13,18 @@ import google_crc32c
 import msgspec
 
 from yakt.errors import CodecError
-from yakt.ids import METADATA_TOPIC_ID, ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, Uuid, format_uuid, parse_uuid
+from yakt.ids import (
+    METADATA_TOPIC_ID,
+    ZERO_UUID,
+    Epoch,
+    NodeId,
+    Offset,
+    OffsetAndEpoch,
+    ReplicaKey,
+    Uuid,
+    format_uuid,
+    parse_uuid,
+)
 
 LOG_DIRECTORY = "__cluster_metadata-0"
 META_PROPERTIES = "meta.properties"
@@ -29,6 +40,7 @@ VOTERS = "yakt.voters"
 LINEAGE = "yakt.history"
 BOOTSTRAPPED = "yakt.bootstrapped"
 GIVEN_WAY = "yakt.given-way"
+FOREIGN_LOGS = "yakt.foreign-logs"
 HIGH_WATERMARK = "yakt.high-watermark"
 INDEX = "yakt.index"
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
@@ -44,6 +56,7 @@ TOP_LEVEL_FILES = (
     LINEAGE,
     BOOTSTRAPPED,
     GIVEN_WAY,
+    FOREIGN_LOGS,
     HIGH_WATERMARK,
     INDEX,
 )
@@ -402,6 +415,26 @@ def format_given_way(lineage_id: Uuid | None) -> bytes:
 def parse_given_way(data: bytes) -> Uuid | None:
     """Parse the result of `format_given_way`."""
     return parse_lineage(data) if _parse_checked(data) else None
+
+
+def format_foreign_logs(ends: Mapping[ReplicaKey, OffsetAndEpoch]) -> bytes:
+    """A line `broker directory offset epoch` for each log."""
+    return _format_checked(
+        [f"{broker.id} {format_uuid(broker.directory_id)} {end.offset} {end.epoch}" for broker, end in ends.items()]
+    )
+
+
+def parse_foreign_logs(data: bytes) -> dict[ReplicaKey, OffsetAndEpoch]:
+    """Parse the result of `format_foreign_logs`."""
+    ends = {}
+    for line in _parse_checked(data):
+        words = line.split()
+        if len(words) != 4:
+            raise CodecError(f"a line has {len(words)} fields instead of 4")
+        broker = ReplicaKey(NodeId(_int(words[0], "the broker", 2**31 - 1)), _uuid(words[1], "its directory"))
+        offset = Offset(_int(words[2], "the offset", 2**63 - 1))
+        ends[broker] = OffsetAndEpoch(Epoch(_int(words[3], "the epoch", 2**31 - 1)), offset)
+    return ends
 
 
 def format_high_watermark(point: OffsetAndEpoch) -> bytes:

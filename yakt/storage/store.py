@@ -25,6 +25,7 @@ from yakt.storage.derived_file import DerivedFile
 from yakt.storage.directory import has_records, kafka_indexes, open_directory, parsed, tidy
 from yakt.storage.disk import FailStopDisk, FileSystem
 from yakt.storage.files import OsFiles
+from yakt.storage.foreign_logs import ForeignLogsFile
 from yakt.storage.format import QuorumState
 from yakt.storage.high_watermark import HighWatermarkFile, load_high_watermark
 from yakt.storage.membership import Membership
@@ -264,6 +265,7 @@ class Store:
         )
         log.open_active_segment()
         self.files = StoreFiles(disk, log, snapshots, self._high_watermark)
+        self.foreign_logs = ForeignLogsFile(disk)
         self.damage = disk.damage
         self.damage.is_in_use = lambda name: self.files.expected(name) is not None
 

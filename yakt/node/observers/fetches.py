@@ -26,10 +26,11 @@ from msgspec.structs import replace
 from yakt import budget
 from yakt.controller.downloads import SMALL_SIZE, Position, Response
 from yakt.errors import RefusedError
-from yakt.ids import NEVER
+from yakt.ids import NEVER, ReplicaKey
 from yakt.node.interface import FETCH_WAIT_MAX_MS, SharedResult, has_news
 from yakt.node.leadership import Leadership
 from yakt.node.observers.catch_up_slots import SLOTS, WAIT_MAX_S, CatchUpSlots
+from yakt.node.observers.foreign_brokers import ForeignBrokers
 from yakt.node.observers.shared_responses import Request, SharedResponses
 from yakt.node.replica.driver import Driver
 from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
@@ -55,7 +56,8 @@ KEPT_S = 5.0
 class Observers:
     """All observers of one node that are not peers. No parked fetch is answered unless `run` is running."""
 
-    def __init__(self, driver: Driver) -> None:
+    def __init__(self, driver: Driver, foreign: ForeignBrokers) -> None:
+        self.foreign = foreign
         self._driver = driver
         self.count = 0
         """How many observers are connected."""
@@ -80,6 +82,8 @@ class Observers:
         """Release parked fetches until cancelled."""
         async with trio.open_nursery() as nursery:
             start_supervised(nursery, "fetch timeouts", self._release_in_time)
+            start_supervised(nursery, "judging brokers' logs", self.foreign.keep_confirming)
+            start_supervised(nursery, "storing foreign logs", self.foreign.keep_saving)
             start_supervised(nursery, "shared responses", self._drop_unused)
             start_supervised(nursery, "fetches at a leader change", self._release_at_leader_change, leadership)
 
@@ -88,12 +92,19 @@ class Observers:
             await leadership.wait_change()
             self.slots.clear()  # Brokers go to the next leader, and may leave their connections open.
             self.release_all()
+            self.foreign.wake()
 
     async def fetch(
         self, observer: "LogObserver", request: FetchRequest, sent_at: float
     ) -> SharedResult[FetchResponse]:
         """See `Observer.fetch`."""
         core, observer.is_following = self._driver.core, False
+        if request.replica is not None:
+            has_passed = await self.foreign.screen(request.replica, request)
+            observer.accept(request.replica if has_passed else None)
+            if not has_passed:
+                return SharedResult(FetchResponse(None, request.epoch, Error.BROKER_NOT_AVAILABLE))
+
         if not self.admit(request):
             return await self._redirect(observer, request, sent_at)
         committed = core.leader_high_watermark or 0
@@ -215,6 +226,10 @@ class Observers:
     ) -> SharedResult[FetchSnapshotResponse]:
         """See `Observer.fetch_snapshot`."""
         if request.replica is not None:
+            if not await self.foreign.screen(request.replica, request):
+                failure = FetchSnapshotResponse(leader_id=None, epoch=request.epoch, error=Error.BROKER_NOT_AVAILABLE)
+                return SharedResult(failure)
+            observer.accept(request.replica)
             self.slots.use(observer)
             if (active := self._driver.loader.active) is not None:
                 now = self._driver.environment.now()
@@ -269,6 +284,13 @@ class LogObserver:
         """See `Observer.is_following`."""
         self.admit, self.respond = observers.admit, observers.respond
         self._observers = observers
+        self._accepted: ReplicaKey | None = None
+
+    def accept(self, replica: ReplicaKey | None) -> None:
+        """Note whose fetch has just passed the screening on this connection; None if it has failed."""
+        if replica != self._accepted:
+            self._observers.foreign.note_accepted(self._accepted, replica)
+            self._accepted = replica
 
     def fetch(self, request: FetchRequest, sent_at: float) -> Coroutine[Any, Any, SharedResult[FetchResponse]]:
         return self._observers.fetch(self, request, sent_at)
@@ -280,5 +302,6 @@ class LogObserver:
 
     def close(self) -> None:
         """See `Observer.close`."""
+        self.accept(None)
         self._observers.count -= 1
         self._observers.slots.leave(self)

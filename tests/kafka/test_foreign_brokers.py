@@ -1,0 +1,279 @@
+"""A broker whose metadata log is of another lineage learns nothing from any node, and every other broker is served."""
+
+import errno
+from contextlib import asynccontextmanager
+
+import pytest
+import trio
+from msgspec.structs import replace
+
+from tests.kafka.harness import Quorum, error_codes
+from tests.kafka.requests import DIRECTORY, fetching
+from tests.logs import capture_logs
+from tests.node.cluster import CLUSTER_ID, Cluster, parse
+from tests.storage.fake_files import FakeFiles
+from tests.support.polling import until
+from yakt.batch import KRaftVersion, Voter, Voters
+from yakt.ids import ZERO_UUID
+from yakt.kafka import apis
+from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.fetch import METADATA_TOPIC
+from yakt.kafka.messages import brokers, connections, fetch
+from yakt.node.observers import foreign_brokers
+from yakt.storage import format as fmt
+from yakt.storage.store import open_store
+from yakt.wire.snapshot import SnapshotEncoder
+
+pytestmark = pytest.mark.usefixtures("autojump_clock")
+FAR = 100_000
+
+
+def format_disks(cluster):
+    """Leave the nodes stopped, with disks as from `--initial-controllers`, or `--standalone` for a single node."""
+    voters = tuple(Voter(node.id, cluster.new_uuid(), node.endpoints, 0, 1) for node in cluster.up())
+    for node, voter in zip(cluster.up(), voters, strict=True):
+        cluster.kill(node)
+        node.files = FakeFiles()
+        open_store(node.files, CLUSTER_ID, node.id, lambda voter=voter: voter.directory_id).close()
+        encoder = SnapshotEncoder(0, 0)
+        checkpoint = encoder.header(KRaftVersion(1), Voters(voters)) + encoder.footer()
+        node.files.put(fmt.snapshot_name(fmt.BOOTSTRAP_SNAPSHOT_ID), checkpoint)
+
+
+@asynccontextmanager
+async def running(size=3, *, is_formatted=False):
+    """A new cluster, which node 1 leads."""
+
+    async def deliver():
+        while True:
+            cluster.settle()
+            await trio.sleep(0.05)
+
+    async with trio.open_nursery() as nursery:
+        cluster = Cluster(size=size, eager=(1, 2, 3), trio_clock=True)
+        if is_formatted:
+            format_disks(cluster)
+        nodes = Quorum(cluster, nursery)
+        for node_id in cluster.members:
+            await nodes.start(node_id)
+        await nodes.run_until(cluster.leaders)
+        nursery.start_soon(deliver)
+        await write(nodes)
+        yield nodes
+        nursery.cancel_scope.cancel()
+
+
+async def ask(nodes, line, at=1):
+    [answer] = await nodes.servers[at].service.submit_all([parse(line)])
+    return answer.pairs
+
+
+async def write(nodes, count=1, at=1):
+    """Commit some records, and return the end offset and the epoch of the committed log."""
+    driver = nodes.node(at).driver
+    for _ in range(count):
+        await ask(nodes, f"CONFIG SET broker/ log.retention.bytes={driver.high_watermark}", at)
+    return driver.high_watermark, driver.core.epoch
+
+
+async def fetch_at(nodes, node_id, request):
+    client = await nodes.servers[node_id].connect()
+    async with client.stream:
+        return (await client.ask(apis.FETCH, 17, request)).responses[0].partitions[0]
+
+
+async def assert_refused(nodes, offset, epoch, *node_ids):
+    for node_id in node_ids or nodes.servers:
+        result = await fetch_at(nodes, node_id, fetching(epoch, offset, epoch))
+        assert result.error_code == ErrorCode.BROKER_NOT_AVAILABLE
+        assert result.current_leader == fetch.FetchLeader(-1, epoch)
+        assert (result.diverging_epoch.epoch, result.snapshot_id.epoch, result.records) == (-1, -1, b"")
+
+
+async def register(nodes, broker_id=11, directory=DIRECTORY, software="apache-kafka-java"):
+    client = await nodes.servers[1].connect()
+    await client.ask(apis.API_VERSIONS, 4, connections.ApiVersionsRequest(software, "4.4.0"))
+    listeners = (brokers.BrokerRegistrationListener("PLAINTEXT", "127.0.0.1", 9092),)
+    features = (brokers.BrokerRegistrationFeature("metadata.version", 7, 21),)
+    request = brokers.BrokerRegistrationRequest(
+        broker_id, CLUSTER_ID, b"i" * 16, listeners, features, log_dirs=(directory,)
+    )
+    return (await client.ask(apis.BROKER_REGISTRATION, 4, request)).error_code
+
+
+def reported(nodes):
+    return {broker_id for server in nodes.servers.values() for broker_id in server.service.foreign_brokers()}
+
+
+async def restart(nodes):
+    for node_id in nodes.cluster.members:
+        nodes.kill(node_id)
+    for node_id in nodes.cluster.members:
+        await nodes.start(node_id)
+    await write(nodes)
+
+
+def cut_off(nodes, node_id):
+    nodes.cluster.cut |= {link for other in nodes.servers for link in ((node_id, other), (other, node_id))}
+
+
+@pytest.mark.parametrize("ahead_by", [-1, 0, 1])
+@pytest.mark.parametrize(("size", "is_formatted"), [(3, False), (3, True), (1, True)])
+async def test_every_node_refuses_and_reports_the_broker_and_stays_ready(size, is_formatted, ahead_by):
+    async with running(size, is_formatted=is_formatted) as nodes:
+        await restart(nodes)
+        core = nodes.node(1).driver.core
+        assert (core.quorum.trust.lineage_id == ZERO_UUID) == (is_formatted and size == 3)
+        with capture_logs() as logs:
+            await assert_refused(nodes, FAR, core.epoch + ahead_by)
+        for node_id in nodes.servers:
+            health = await ask(nodes, "HEALTH", node_id)
+            assert (health["ready"], health["codes"]) == (True, ["broker_other_lineage"])
+            assert health["reasons"][0].startswith("broker 11 has")
+        assert [line["event"] for line in logs] == health["reasons"] * size
+
+
+async def test_nodes_without_a_leader_or_a_log_do_not_tell_their_epoch():
+    async with running() as nodes:
+        nodes.kill(2)
+        nodes.kill(3)
+        nodes.node(3).files = FakeFiles()
+        await nodes.start(3)
+        await until(lambda: nodes.node(1).driver.core.epoch > 1)
+        await assert_refused(nodes, FAR, 1)
+
+
+async def test_a_broker_stays_refused_after_the_log_has_passed_its_offset():
+    async with running() as nodes:
+        offset, epoch = await write(nodes)
+        await assert_refused(nodes, offset + 10, epoch)
+        await write(nodes, 20)
+        await assert_refused(nodes, offset + 10, epoch)
+        await ask(nodes, "QUORUM TRANSFER")
+        await assert_refused(nodes, offset + 10, epoch)
+        await restart(nodes)
+        assert not reported(nodes)
+        await assert_refused(nodes, offset + 10, epoch)
+
+
+async def test_a_repeated_fetch_is_screened_too():
+    async with running(1) as nodes:
+        offset, epoch = await write(nodes)
+        client = await nodes.servers[1].connect(is_direct=True)
+        for at, errors in ((offset, set()), (offset, set()), (FAR, {ErrorCode.BROKER_NOT_AVAILABLE})):
+            assert error_codes(await client.ask(apis.FETCH, 17, fetching(epoch, at, epoch))) == errors
+
+
+@pytest.mark.parametrize("has_fetched", [False, True])
+async def test_fetch_snapshot_tells_a_foreign_broker_nothing(has_fetched):
+    async with running(1) as nodes:
+        offset, epoch = await write(nodes)
+        await restart(nodes)
+        if has_fetched:
+            await assert_refused(nodes, FAR, epoch)
+        snapshot_id = fetch.FetchedSnapshotId(offset if has_fetched else FAR, epoch)
+        partition = fetch.FetchSnapshotPartition(0, epoch, snapshot_id, 0, DIRECTORY)
+        topic = fetch.FetchSnapshotTopic(METADATA_TOPIC, (partition,))
+        client = await nodes.servers[1].connect()
+        response = await client.ask(apis.FETCH_SNAPSHOT, 1, fetch.FetchSnapshotRequest(CLUSTER_ID, 11, 99, (topic,)))
+        assert response.topics[0].partitions[0].current_leader == fetch.FetchSnapshotLeader(-1, epoch)
+
+
+async def test_a_registration_that_overtakes_the_first_fetch_is_refused():
+    async def fetch_later():
+        await trio.sleep(1)
+        await assert_refused(nodes, FAR, 1)
+
+    async with running(1) as nodes:
+        nodes.nursery.start_soon(fetch_later)
+        assert await register(nodes) == ErrorCode.INVALID_REGISTRATION
+        assert await register(nodes, 12, b"d" * 16) == ErrorCode.NONE
+
+
+async def test_healthy_and_simulated_brokers_register_without_a_wait():
+    async with running(1) as nodes:
+        client = await nodes.servers[1].connect()
+        await client.ask(apis.FETCH, 17, fetching(1, 0, 0))
+        with trio.fail_after(0.1):
+            assert await register(nodes) == ErrorCode.NONE
+            assert await register(nodes, 12, b"d" * 16, "yakt") == ErrorCode.NONE
+
+
+async def test_the_report_ends_at_every_node_when_the_broker_is_emptied():
+    async with running() as nodes:
+        await assert_refused(nodes, FAR, 1)
+        assert (await fetch_at(nodes, 1, fetching(1, 0, 0))).records
+        assert await register(nodes) == ErrorCode.NONE
+        assert (await ask(nodes, "HEALTH", 2))["reasons"] == []
+
+
+async def test_the_report_ends_when_the_broker_is_gone():
+    async with running(1) as nodes:
+        await assert_refused(nodes, FAR, 1)
+        assert reported(nodes) == {11}
+        await trio.sleep(foreign_brokers.REPORT_S)
+        assert not reported(nodes)
+
+
+async def test_a_forged_fetch_does_not_lock_out_the_broker_that_later_reaches_its_offset():
+    async with running(1) as nodes:
+        await register(nodes)
+        offset, epoch = await write(nodes)
+        await assert_refused(nodes, offset + 5, epoch)
+        await write(nodes, 10)
+        assert (await fetch_at(nodes, 1, fetching(epoch, offset + 5, epoch))).records
+        assert not reported(nodes)
+
+
+async def test_only_so_many_brokers_are_remembered(monkeypatch):
+    monkeypatch.setattr(foreign_brokers, "BROKERS_MAX", 3)
+    async with running(1) as nodes:
+        for broker_id in range(20, 25):
+            await fetch_at(nodes, 1, replace(fetching(1, FAR, 1), replica_state=fetch.FetchReplicaState(broker_id)))
+        assert reported(nodes) == {22, 23, 24}
+
+
+async def test_a_file_that_cannot_be_written_or_read_does_not_stop_the_node():
+    async with running(1) as nodes:
+        files = nodes.node(1).files
+        files.fail = lambda _, name: OSError(errno.ENOSPC, "full") if fmt.FOREIGN_LOGS in name else None
+        await assert_refused(nodes, FAR, 1)
+        await write(nodes)
+        files.fail = lambda *_: None
+        await until(lambda: fmt.FOREIGN_LOGS in files.names())
+        files.flip(fmt.FOREIGN_LOGS, 5)
+        await restart(nodes)
+        await assert_refused(nodes, FAR, 1)
+
+
+async def test_a_client_without_a_node_id_is_told_where_its_log_diverges():
+    """That is how `yakt follow` and the simulated brokers fetch."""
+    async with running(1) as nodes:
+        result = await fetch_at(nodes, 1, replace(fetching(1, FAR, 1), replica_state=fetch.FetchReplicaState()))
+        assert result.diverging_epoch.epoch == 1
+
+
+async def test_a_lagging_follower_accuses_no_broker_and_names_the_leader_once_it_has_caught_up():
+    async with running() as nodes:
+        cut_off(nodes, 3)
+        offset, epoch = await write(nodes, 3)
+        await assert_refused(nodes, offset, epoch, 3)
+        nodes.cluster.cut.clear()
+        await ask(nodes, "TOPIC LIST", 3)
+        assert not reported(nodes)
+        assert (await fetch_at(nodes, 3, fetching(epoch, offset, epoch))).current_leader.leader_id == 1
+
+
+async def test_a_deposed_leader_accuses_no_broker_of_its_successor():
+    async with running() as nodes:
+        cut_off(nodes, 1)
+        for node_id in (2, 3):
+            nodes.node(node_id).driver.link_lost(1)
+            nodes.node(node_id).driver.end_turn()
+        offset, epoch = await write(nodes, at=2)
+        assert nodes.node(1).driver.core.is_leader
+        await assert_refused(nodes, offset, epoch, 1)
+        assert not reported(nodes)
+        nodes.cluster.cut.clear()
+        await ask(nodes, "TOPIC LIST")
+        assert not reported(nodes)
