@@ -124,6 +124,10 @@ def test_a_node_that_was_down_keeps_its_log_beside_an_empty_cluster_with_the_sam
     )
 
 
+def test_an_empty_cluster_starts_when_the_last_node_with_a_log_is_emptied():
+    assert len(leaders(run(TWO_FORMATTED_AGAIN, "restart 3; crash 3; forget_commits; restart 3 wiped; run 3s"))) == 1
+
+
 def test_a_slow_first_attempt_does_not_count_as_a_node_that_is_down():
     run(
         "standalone 1; restart 1; dial 1 -> 2 STARTED; run 10s; expect 1 obstacle=STILL_ASKING:2,3",

@@ -55,6 +55,7 @@ from yakt.storage.format import LOG_DIRECTORY
 SUPERVISED = {
     "certificates": [(CertificateKeeper, "run")],
     "configuration file": [(OwnFile, "watch")],
+    "machine record": [(node, "keep_record")],
     "free space": [(node, "watch_room")],
     "snapshots": [(Snapshots, "run")],
     "history": [(History, "_index_while_quiet"), (History, "_drop_unused")],
@@ -209,6 +210,7 @@ def no_service_manager_and_no_tuning(monkeypatch):
 @pytest.mark.slow
 async def test_a_cluster_and_its_follower_go_on_after_an_error_in_any_task(tmp_path, monkeypatch):
     faults = [(task, Fault(monkeypatch, *place)) for task, places in SUPERVISED.items() for place in places]
+    monkeypatch.setenv("YAKT_MACHINE_DIR", str(tmp_path))
     make_authority(tmp_path)
     make_certificates(tmp_path, {1: ["127.0.0.1"], 2: ["127.0.0.1"]}, [])
     # With two voters, a write needs both nodes and the links between them. The third lends its ports to the follower.

@@ -319,7 +319,7 @@ async def test_empty_nodes_say_which_stopped_repair_keeps_them_from_founding_a_c
             name_voters(node, 1, 2)
         for node in (first, second):
             await start_nodes(cluster, node.id)
-            await health(node, ready=False, reason="will not bootstrap a new cluster while it is connected to node 3")
+            await health(node, ready=False, reason="waits to join the cluster that it has found on node 3")
         await cluster.kill(3)
         await write(first, "anew")
 
