@@ -32,6 +32,7 @@ class Scrubbed:
     def names(self, suffix=""):
         """The files on the disk that a start would read."""
         names = [name for name in self.files.names() if name.endswith(suffix) and "truncated" not in name]
+        names = [name for name in names if not name.startswith(fmt.REPLACED_DIRECTORY)]
         return [name for name in names if not name.endswith((fmt.DELETED, fmt.PART))]
 
     def damage(self, name, fault, share=0.5):

@@ -245,6 +245,12 @@ class FakeFiles:
 
         directory.change(move)
 
+    def link(self, old: str, new: str) -> None:
+        self._count("link", old)
+        node = self._node(old)
+        directory, last = self._at(new)
+        directory.change(lambda names: names.__setitem__(last, node))
+
     def unlink(self, name: str) -> None:
         self._count("unlink", name)
         directory, last = self._at(name)
@@ -266,6 +272,8 @@ class FakeFiles:
 
     def _at(self, name: str) -> tuple[_Directory, str]:
         directory, _, last = name.rpartition("/")
+        if directory not in self._directories:
+            raise FileNotFoundError(errno.ENOENT, "No such file or directory")
         return self._directories[directory], last
 
     def _count(self, operation: str, name: str) -> None:

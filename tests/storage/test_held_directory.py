@@ -6,7 +6,9 @@ import os
 import shutil
 from contextlib import closing, suppress
 from functools import partial
+from types import SimpleNamespace
 
+import attrs
 import pytest
 
 from tests.storage.directories import (
@@ -21,6 +23,8 @@ from tests.storage.directories import (
 )
 from tests.storage.mounts import NEEDS_ROOT, fingerprint, mount, mounted
 from yakt.errors import StorageError
+from yakt.lab.dev.configs import dev_configs
+from yakt.ops.backup import restore
 from yakt.storage import format as fmt
 from yakt.storage.files import OsFiles
 from yakt.storage.held_directory import DirectoryReplacedError
@@ -76,7 +80,7 @@ def test_a_directory_that_arrives_just_before_any_call_of_a_start_a_run_or_a_sto
 
         with pytest.MonkeyPatch.context() as patch, suppress(StorageError):
             patch.setattr("yakt.storage.files.sync_file", lambda *_, **__: None)
-            for name in ("open", "rename", "unlink", "mkdir", "chmod"):
+            for name in ("open", "rename", "link", "unlink", "mkdir", "chmod"):
                 patch.setattr(os, name, partial(call, getattr(os, name)))
             with closing(RealDirectory(parent / "own").open()) as store:
                 change_everything(store)
@@ -184,3 +188,17 @@ def test_a_mount_matters_only_if_it_brings_other_data(store, tmp_path, place):
         assert store.files.system.keep_lock() is None
     with mounted(tmp_path / "other" / place, path), pytest.raises(DirectoryReplacedError):
         store.files.system.keep_lock()
+
+
+def test_a_failed_restore_does_not_clean_up_in_a_directory_that_has_arrived(tmp_path, monkeypatch):
+    def arrive_and_fail(*_):
+        swap(tmp_path, "data")
+        raise StorageError("injected")
+
+    before = fingerprint(used(tmp_path / "other").root)
+    [config] = dev_configs(tmp_path, nodes=1, base_port=0)
+    config = attrs.evolve(config, node=attrs.evolve(config.node, data=tmp_path / "own" / "data"))
+    monkeypatch.setattr(restore, "_write_snapshot", arrive_and_fail)
+    with pytest.raises(DirectoryReplacedError):
+        restore.restore(None, SimpleNamespace(epoch=1, lineage_id=bytes(16)), config, None)
+    assert fingerprint(config.node.data) == before

@@ -61,7 +61,9 @@ def tidy(disk: FailStopDisk) -> list[str]:
     """
     modes = {fmt.LOG_DIRECTORY: 0o700}
     names = disk.list("")
-    if all(name in (fmt.LOG_DIRECTORY, fmt.KAFKA_LOCK) or fmt.is_own_file(name) for name in names):
+    if all(
+        name in (fmt.LOG_DIRECTORY, fmt.REPLACED_DIRECTORY, fmt.KAFKA_LOCK) or fmt.is_own_file(name) for name in names
+    ):
         modes[""] = 0o700
     for name in names:
         if fmt.is_own_file(name):

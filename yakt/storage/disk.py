@@ -103,6 +103,9 @@ class FileSystem(Protocol):
 
     def rename(self, old: str, new: str) -> None: ...
 
+    def link(self, old: str, new: str) -> None:
+        """Give a file a second name."""
+
     def unlink(self, name: str) -> None: ...
 
     def restrict(self, name: str, mode: int) -> str | None:

@@ -144,6 +144,9 @@ class DryRunFiles:
     def rename(self, old: str, new: str) -> None:
         self._files[new], self._files[old] = self._contents(old), None
 
+    def link(self, old: str, new: str) -> None:
+        self._files[new] = self._contents(old)
+
     def unlink(self, name: str) -> None:
         self._files[name] = None
 

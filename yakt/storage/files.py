@@ -234,6 +234,12 @@ class OsFiles:
         target = self._locate(new)
         os.rename(source.path, target.path, src_dir_fd=source.dir_fd, dst_dir_fd=target.dir_fd)
 
+    def link(self, old: str, new: str) -> None:
+        self._check_not_taken()
+        source = self._locate(old)
+        target = self._locate(new)
+        os.link(source.path, target.path, src_dir_fd=source.dir_fd, dst_dir_fd=target.dir_fd)
+
     def unlink(self, name: str) -> None:
         self._check_not_taken()
         path, dir_fd = self._locate(name)

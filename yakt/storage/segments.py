@@ -290,6 +290,11 @@ class SegmentedLog:
             last.cut_index(position)
         self.disk.sync_directory(fmt.LOG_DIRECTORY)
 
+    def names_from(self, offset: Offset) -> list[str]:
+        """The file of the segment that contains `offset`, and those of all later segments."""
+        first = self._segment_of(offset)
+        return [segment.name for segment in self.segments if segment.base_offset >= first.base_offset]
+
     def restart(self, snapshot_id: OffsetAndEpoch) -> None:
         """Remove all records.
 

@@ -30,6 +30,7 @@ from yakt.storage.format import QuorumState
 from yakt.storage.high_watermark import HighWatermarkFile, load_high_watermark
 from yakt.storage.membership import Membership
 from yakt.storage.recovery import RecoveredLog, recover_log
+from yakt.storage.replaced import keep_replaced
 from yakt.storage.scrub.files import StoreFiles
 from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
@@ -56,6 +57,8 @@ class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
     retention_ms: int = 7 * 24 * 3600 * 1000
     tail_bytes: int = 16 << 20
     """How much of the end of the log is kept in memory."""
+    keeps_replaced: bool = True
+    """Whether the files that a download replaces are kept; see `yakt.storage.replaced`."""
 
     @property
     def aside_bytes(self) -> int:
@@ -231,6 +234,7 @@ class Store:
         self._election = election
         self._snapshots = snapshots
         self._newest = newest
+        self._last_download_end = Offset(0)
         self._log: SegmentedLog = recovered_log.log
         self._mark_snapshot()
         snapshots.before_adopted = self._log.sync_recovery_point_past
@@ -470,12 +474,20 @@ class Store:
         Raises StorageError if the file is not a complete snapshot. Then nothing has changed, and it can be downloaded
         again.
         """
+        self._snapshots.check_download(snapshot_id)
         covered = max(self.start_offset, Offset(0) if self._newest is None else self._newest.id.offset)
+
+        # A node that is far behind may download twice in a row. The first download must not displace its own files.
+        if self._limits.keeps_replaced and self.end_offset > self._last_download_end:
+            snapshot_names = [] if self._newest is None else [fmt.snapshot_name(self._newest.id)]
+            keep_replaced(self._disk, [*snapshot_names, *self._log.names_from(covered)])
         if covered < self.end_offset:
             logger.info("a snapshot replaces this node's log", **self._keep_aside(covered))
+
         was_empty = self.end_offset == 0
         self._snapshots.install(snapshot_id)
         self._log.restart(snapshot_id)
+        self._last_download_end = snapshot_id.offset
         self._mark_snapshot()
         if was_empty:
             self._disk.on_log_started()

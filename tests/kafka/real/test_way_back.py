@@ -20,6 +20,9 @@ from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs
 from yakt.storage import format as fmt
+from yakt.storage.disk import FailStopDisk
+from yakt.storage.files import OsFiles
+from yakt.storage.replaced import keep_replaced
 from yakt.wire import batch as wire
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
@@ -48,6 +51,9 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
                 await trio.sleep(0.1)
     segment = max((data / fmt.LOG_DIRECTORY).glob("*.log"))
     shutil.copy(segment, data / fmt.truncated_name(1, Offset(int(segment.stem))))  # a lone node never truncates
+    replaced = [str(path.relative_to(data)) for path in (*data.glob("*/*.checkpoint"), segment)]
+    keep_replaced(FailStopDisk(OsFiles(data)), replaced)
+    assert (data / fmt.REPLACED_DIRECTORY / segment.name).exists()
     assert {"yakt.voters", "yakt.history", "yakt.high-watermark"} <= {path.name for path in data.iterdir()}
     controls = [record for batch in wire.split(segment.read_bytes()) for record in batch.control]
     assert any(isinstance(record, LeaderChange) and record.lineage_id != ZERO_UUID for record in controls)

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import attrs
 import trio
+from msgspec.structs import replace
 
 from yakt import __version__
 from yakt.config.settings import Config
@@ -175,8 +176,9 @@ async def _follow_one_lineage(
 
 
 def _open(config: Config) -> Store:
+    limits = replace(log_limits(config), keeps_replaced=False)  # `directory.keep_history` keeps more.
     try:
-        store = open_store(config.node.data, config.cluster.id, READER_ID, new_uuid, limits=log_limits(config))
+        store = open_store(config.node.data, config.cluster.id, READER_ID, new_uuid, limits=limits)
     except DamagedDirectoryError as exc:
         advice = "Specify a new directory with --data; yakt open reads what is intact in this one"
         raise DamagedDirectoryError(exc.fault, f". Nothing was changed. {advice}") from None
