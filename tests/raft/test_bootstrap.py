@@ -80,6 +80,12 @@ def test_only_one_of_three_standalone_nodes_leads(order):
     assert leaders(run(*starts, "run 5s; expect 2 leader=1 voters=1; expect 3 leader=1 voters=1")) == [1]
 
 
+@pytest.mark.parametrize(("advice", "leader"), [("restart 1", 1), ("crash 2; restart 2", 2)])
+def test_a_rival_that_is_down_is_awaited_until_one_of_the_two_restarts(advice, leader):
+    waiting = "standalone 1; standalone 2; restart 1; restart 2; crash 1; run 5s; expect 2 obstacle=RIVAL:1"
+    assert leaders(run(waiting, advice, "run 3s")) == [leader]
+
+
 def test_initial_controllers_join_a_standalone_node():
     assert leaders(run(INITIAL, "standalone 3", ASK_NODE_3, START_ALL, "run 5s; expect 1 leader=3 voters=3")) == [3]
 

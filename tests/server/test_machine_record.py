@@ -1,5 +1,8 @@
 """The machine's record of a log: what counts as one, and when a node writes it."""
 
+import errno
+from pathlib import Path
+
 import pytest
 import trio
 
@@ -44,6 +47,15 @@ def test_only_the_latest_clusters_are_kept(record):
 def test_a_damaged_record_still_counts(record, contents):
     record.path.write_bytes(contents)
     assert record.had_log()
+
+
+@pytest.mark.parametrize(("code", "counts"), [(errno.EIO, True), (errno.EACCES, False)])
+def test_a_failing_disk_may_have_a_record_and_a_forbidden_place_has_none(record, monkeypatch, code, counts):
+    def fail(_path):
+        raise OSError(code, "injected")
+
+    monkeypatch.setattr(Path, "lstat", fail)
+    assert record.had_log() == counts
 
 
 def test_a_place_that_is_no_directory_has_no_record(record):

@@ -36,7 +36,18 @@ class MachineRecord:
     def had_log(self) -> bool:
         """Whether the node has had a log of this cluster. A file that exists but says nothing counts as a yes."""
         cluster_ids = self._read()
-        return self.cluster_id in cluster_ids if cluster_ids else os.path.lexists(self.path)
+        return self.cluster_id in cluster_ids if cluster_ids else self._may_exist()
+
+    def _may_exist(self) -> bool:
+        try:
+            self.path.lstat()
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+        except PermissionError:
+            return False  # This node cannot have written there, and such a place must not prevent the first start.
+        except OSError:
+            return True  # The disk has not answered the question.
+        return True
 
     def write(self) -> None:
         """Add this cluster durably, unless the file has it already. Raises OSError."""

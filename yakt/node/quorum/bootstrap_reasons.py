@@ -32,14 +32,16 @@ def describe(obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], m
             return Reason(
                 ReasonCode.NEW_CLUSTER_WAITS,
                 f"this node has no log, and will not bootstrap a cluster yet, because {names} accepted a connection "
-                "without answering, and may have this cluster's log. Restart a node that hangs; this node's log shows "
-                "any other cause. If that is no node of this cluster, delete it from `voters` in this node's file",
+                "without answering, and may have this cluster's log. Start or restart that node; this node's log shows "
+                "any other cause. If the address does not belong to this cluster, delete it from `voters` in this "
+                "node's file",
             )
         case Cause.RIVAL:
             return Reason(
                 ReasonCode.NEW_CLUSTER_WAITS,
                 f"this node has no log, and waits to join {names}, which will bootstrap the cluster with other "
-                f"voters: HEALTH on node {obstacle.nodes[0]} says what that node waits for",
+                f"voters: HEALTH on node {obstacle.nodes[0]} says what that node waits for. If it is down, start it, "
+                "or restart this node to go on without it",
             )
         case Cause.STILL_ASKING:
             return Reason(
