@@ -124,7 +124,7 @@ async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None
             service.node.explainer = attrs.evolve(service.node.explainer, machine_record=str(record.path))
             start_supervised(nursery, "machine record", keep_record, record, service.node.driver)
         try:
-            await _serve(node, service, environment, listeners, nursery)
+            await _serve(node, store, service, environment, listeners, nursery)
         finally:
             for listener in (listeners.peer, *listeners.clients.values()):
                 listener.close()
@@ -140,7 +140,12 @@ async def _open_unless_stopped(config: Config, stop: trio.Event) -> Listeners | 
 
 
 async def _serve(
-    node: RunningNode, service: NodeService, environment: ServerEnvironment, listeners: Listeners, nursery: trio.Nursery
+    node: RunningNode,
+    store: Store,
+    service: NodeService,
+    environment: ServerEnvironment,
+    listeners: Listeners,
+    nursery: trio.Nursery,
 ) -> None:
     """Start all tasks, and return when the node has been stopped and has handed over."""
     local = service.node
@@ -150,7 +155,7 @@ async def _serve(
     has_empty_log = driver.core.log_end_offset == 0
     driver.start()
     start_links(nursery, environment.links, listeners.peer, local)
-    start_supervised(nursery, "free space", watch_room, local.store.files.system, driver)
+    start_supervised(nursery, "free space", watch_room, store.files.system, driver)
     start_supervised(nursery, "snapshots", local.snapshots.run)
     nursery.start_soon(local.scrubber.run)
     start_supervised(nursery, "history", local.history.run)
