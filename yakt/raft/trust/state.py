@@ -346,6 +346,8 @@ class Trust:
                 # The first leader knows this node by this disk. Another peer may have met an earlier disk before the
                 # first election, and so have made this node stop voting (OTHER_DISK). Take that back.
                 self._note_stored_disk()
+            elif hello is not None and hello.lineage_id is not None and self._is_my_disk_known_to_logs():
+                self._note_stored_disk()  # Only an empty peer can have doubted this disk.
         elif hello.lineage_id is not None:
             self._learn_disks(effects, replica, hello)  # Both have a log of the same lineage.
         elif voters.can_remember(replica.id, again=replica.id in self.unproven):
@@ -467,6 +469,8 @@ class Trust:
                 return False  # The peer's voter set may be from before this disk was added.
             if hello.lineage_id is None and self.log.end_offset:
                 return False  # A node without a log may remember the disks of an earlier lineage.
+            if hello.lineage_id is None and self._is_my_disk_known_to_logs():
+                return False  # The empty peer may have met this node while its disk was not mounted.
 
         # While a restored voter needs the vote of this empty node, only its lineage can take that vote away. An only
         # voter is no part of such a restore: it votes for nobody, and is about to bootstrap a cluster.
@@ -474,6 +478,11 @@ class Trust:
         if restored_lineages and self.voters.others:
             return hello is not None and hello.lineage_id in restored_lineages
         return True
+
+    def _is_my_disk_known_to_logs(self) -> bool:
+        """Whether a peer with a log knows this node by this disk, and no such peer knows it by another."""
+        hellos = [peer.hello for peer in self.peers.values() if peer.hello is not None and peer.lineage_id is not None]
+        return any(self.me in hello.disks for hello in hellos) and not self.earlier_cluster()
 
     def _is_my_disk_confirmed(self) -> bool:
         """Whether a better source than a peer's memory says that this disk is the voter's."""
@@ -603,6 +612,9 @@ class Trust:
 
         if first is not None and first.voters and voted is not None and voted.id == first.leader_id:
             self._join_at_bootstrap(effects, lineage_id, leader_id, first.voters, linked)
+            if self.voters.can_remember(voted.id):
+                # This node's file omits the first leader. Without its disk, this node would accept a replacement.
+                self._store(effects, voted)
         else:
             self._join_existing_cluster(effects, lineage_id, leader_id)
 
