@@ -22,18 +22,19 @@ TIMEOUT = 600
 SCRIPT = """
 import json, sys
 from importlib.machinery import SourceFileLoader
-edited, first, count, shape, check, mode = json.load(sys.stdin)
+edited, first, count, shape, check, mode, is_about_bootstrap = json.load(sys.stdin)
 def get_code(loader, name, unchanged=SourceFileLoader.get_code):
     return compile(edited.pop(name), loader.path, "exec") if name in edited else unchanged(loader, name)
 SourceFileLoader.get_code = get_code
 from yakt.client.startup import long_lived_objects
 with long_lived_objects():
     import attrs
-    from yakt.lab.sim.parameters import draw_for_one_site
+    from yakt.lab.sim.parameters import draw_for_bootstrap, draw_for_one_site
     from yakt.lab.sim.seed import simulate
+draw = draw_for_bootstrap if is_about_bootstrap else draw_for_one_site
 seen = []
 for seed in range(first, first + count):
-    outcome = simulate(seed, parameters=attrs.evolve(draw_for_one_site(seed), **shape), mode=mode)
+    outcome = simulate(seed, parameters=attrs.evolve(draw(seed), **shape), mode=mode)
     if outcome.check is not None:
         seen.append([seed, outcome.check, outcome.message])
         if check is None or outcome.check.split()[0] in check:
@@ -62,6 +63,7 @@ class Mutant:
     first: int = 0
     shape: Mapping[str, Any] = attrs.Factory(dict)
     mode: str = "fast"
+    is_about_bootstrap: bool = False
 
 
 CRASHY: Mapping[str, Any] = {
@@ -819,13 +821,84 @@ MUTANTS = (
         checks=frozenset({"L18"}),
         shape=REGIONS,
     ),
+    Mutant(
+        name="M90-a-node-keeps-the-voters-of-its-file",
+        edits=(("yakt/raft/trust/state.py", "effects.add(SaveVoters(voters))", "pass"),),
+        checks=frozenset({"S28"}),
+        is_about_bootstrap=True,
+        shape={"formatting": None, "wrong_files": 0.5},
+    ),
+    Mutant(
+        name="M91-a-formatted-node-ignores-the-logs-of-others",
+        edits=(("yakt/raft/bootstrap.py", "return Obstacle(Cause.CLUSTER_EXISTS, with_log)", "pass"),),
+        checks=frozenset({"S29"}),
+        is_about_bootstrap=True,
+        shape={"formatting": "initial-controllers", "format_every": 1.0, "remembering": ()},
+    ),
+    Mutant(
+        name="M92-standalone-nodes-do-not-wait-for-each-other",
+        edits=(("yakt/raft/bootstrap.py", "return Obstacle(Cause.RIVAL, rivals)", "pass"),),
+        checks=frozenset({"S29"}),
+        is_about_bootstrap=True,
+        shape={"formatting": "all-standalone"},
+    ),
+    Mutant(
+        name="M93-a-hung-node-counts-as-down",
+        edits=(("yakt/raft/bootstrap.py", "return Obstacle(Cause.NO_ANSWER, silent)", "pass"),),
+        checks=frozenset({"S30"}),
+        is_about_bootstrap=True,
+        shape={"formatting": "standalone", "pause_every": 0.3},
+    ),
+    Mutant(
+        name="M94-a-node-ignores-the-record-of-its-machine",
+        edits=(("yakt/raft/bootstrap.py", "if self.machine_had_log:", "if False:"),),
+        checks=frozenset({"S31"}),
+        is_about_bootstrap=True,
+        shape={"nodes": 1, "remembering": (1,), "unmount_every": 1.0},
+    ),
+    Mutant(
+        name="M95-the-disk-of-a-first-leader-that-the-file-omits-is-not-stored",
+        edits=(("yakt/raft/trust/state.py", "if self.voters.can_remember(voted.id):", "if False:"),),
+        checks=frozenset({"S32"}),
+        is_about_bootstrap=True,
+        first=4099,
+        seeds=2000,
+    ),
+    Mutant(
+        name="M96-a-formatted-node-waits-for-nodes-that-are-down",
+        edits=(
+            (
+                "yakt/raft/bootstrap.py",
+                "if self._is_still_asking():",
+                "if self._is_still_asking() or self.unreached_nodes():",
+            ),
+        ),
+        checks=frozenset({"L19"}),
+        is_about_bootstrap=True,
+        shape={"formatting": "standalone", "format_every": 1.0},
+    ),
+    Mutant(
+        name="M97-the-record-of-its-machine-stops-a-node-that-has-its-log",
+        edits=(
+            (
+                "yakt/raft/bootstrap.py",
+                "if self._trust.log.end_offset:",
+                "if self._trust.log.end_offset and not self.machine_had_log:",
+            ),
+        ),
+        checks=frozenset({"L20"}),
+        is_about_bootstrap=True,
+        shape={"remembering": (1, 2, 3), "unmount_every": 1.0},
+    ),
 )
 
 
 def find_failures(edited: dict[str, str], mutant: Mutant, seeds: int, checks: frozenset[str] | None) -> list[Any]:
     """The seeds that fail with these modules edited, up to the first failure of one of `checks` (None: of any)."""
     wanted = sorted(checks) if checks is not None else None
-    asked = json.dumps([edited, mutant.first, seeds, dict(mutant.shape), wanted, mutant.mode])
+    asked = json.dumps(
+        [edited, mutant.first, seeds, dict(mutant.shape), wanted, mutant.mode, mutant.is_about_bootstrap]
+    )
     done = subprocess.run(
         [sys.executable, "-c", SCRIPT], input=asked, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT
     )

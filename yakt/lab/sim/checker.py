@@ -26,6 +26,8 @@
 - S25 CountersJump: a restored or recovered cluster uses no offset and no epoch again.
 - S26 NoMinorityFounds: where the files were kept as the manual says, no minority with empty disks founds a cluster.
 - S27 NoNeedlessSnapshot: no node downloads a snapshot while the leader could continue its log.
+- S28 FirstLeadersVoters: while a log names no voters, its node has those of the first leader, whatever its file says.
+- S29 to S32 are about the bootstrap: see `yakt.lab.sim.bootstrap.checks`.
 
 S16 and S17 are in `yakt.lab.sim.client_history`, S23 and S26 in `yakt.lab.sim.node`, S25 in `yakt.lab.sim.repairs`, and
 the liveness properties in `yakt.lab.sim.liveness` and `yakt.lab.sim.trials`. `yakt.lab.sim.node` checks one of these
@@ -80,7 +82,7 @@ WritesOf: TypeAlias = Callable[[RecordBatch], Iterable[WriteId | None]]
 
 
 BEGINNING = OffsetAndEpoch(Epoch(0), Offset(0))
-EXCUSABLE = frozenset({"S1", "S6", "S7", "S8", "S9", "S10", "S15", "S17"})
+EXCUSABLE = frozenset({"S1", "S6", "S7", "S8", "S9", "S10", "S15", "S17", "S28"})
 """The invariants that a rolled-back disk can violate first, by forgetting a vote or an acknowledgement."""
 
 P = ParamSpec("P")
@@ -117,6 +119,7 @@ class Checker:
 
         Each has the first of its disks that stored a record.
         """
+        self._are_first_voters_fixed = False
         self.start = start
         self.rolled_back = Rollbacks()
         self.split: ViolationError | None = None
@@ -125,7 +128,9 @@ class Checker:
         """Why the violation in `split` was excused."""
         self.leaders: dict[Epoch, NodeId] = {}
         self._elected: set[Epoch] = set()
-        self._messages = MessageChecks(self._record_leader)
+        self._messages = MessageChecks(self._record_named_leader)
+        self.has_rival_candidates = False
+        """Whether empty voters may elect the leaders of several lineages, and so name one of another lineage."""
         self.hashes: dict[tuple[Offset, Epoch, int], int] = {}
         """The hash of every log, by its end offset, the epoch of its last record, and the epoch's mark."""
         self.committed_end = start.offset
@@ -172,10 +177,15 @@ class Checker:
         self._lost_at.pop(node.key, None)
         self._highest[node.id] = node.disk.quorum_state.epoch
         self._last_seen[node.id] = (role, node.disk.quorum_state.epoch)
-        if node.id in self.first_voters:
+        if node.id in self.first_voters and not self._are_first_voters_fixed:
             before = self._disks.get(self.first_voters[node.id])
             if before is None or before.end_offset <= self.start.offset:
                 self.first_voters[node.id] = node.key
+
+    def fix_first_voters(self, voters: Iterable[ReplicaKey]) -> None:
+        """These disks were formatted as the voters, or have elected the first leader. No other takes their place."""
+        self.first_voters = {voter.id: voter for voter in sorted(voters)}
+        self._are_first_voters_fixed = True
 
     def left(self, node: CheckedNode, now: float) -> None:
         """This lineage is about to lose a node's disk."""
@@ -243,9 +253,13 @@ class Checker:
                 raise ViolationError(
                     "S19 LegalTransition", f"node {node.id} is unattached but knows the leader {node.leader_id}"
                 )
-            self._record_leader(node.epoch, node.leader_id)
+            self._record_named_leader(node.epoch, node.leader_id)
         if node.role == "leader":
             self._record_leader(node.epoch, node.id)
+
+    def _record_named_leader(self, epoch: Epoch, leader: NodeId) -> None:
+        if not self.has_rival_candidates:
+            self._record_leader(epoch, leader)
 
     def _record_leader(self, epoch: Epoch, leader: NodeId) -> None:
         if self.leaders.setdefault(epoch, leader) != leader:
@@ -322,11 +336,20 @@ class Checker:
             self._voters_may_differ.discard(node.id)
             self._check_majorities(node)
             last = node.disk.voters_below(node.disk.end_offset)
-            if node.voters_in_force != (last[1] if last is not None else None):
+            is_formatted = not node.disk.end_offset and node.voters_in_force == node.disk.formatted
+            if not is_formatted and node.voters_in_force != (last[1] if last is not None else None):
                 raise ViolationError(
                     "S15 VoterSetSafety",
                     f"node {node.id} uses the voters {node.voters_in_force}, but its log has {last}",
                 )
+        self._check_static_voters(node)
+
+    def _check_static_voters(self, node: CheckedNode) -> None:
+        disk = node.disk
+        has_first_record = disk.end_offset > 0 and disk.start_offset == 0
+        if has_first_record and disk.voters != tuple(self.first_voters) and disk.voters_below(disk.end_offset) is None:
+            problem = f"node {node.id} has the voters {disk.voters}, the first leader had {tuple(self.first_voters)}"
+            raise ViolationError("S28 FirstLeadersVoters", problem)
 
     @of_agreement
     def _voters_appended(self, node: CheckedNode, batch: RecordBatch, record: Voters) -> None:

@@ -13,6 +13,7 @@ import attrs
 
 from yakt.batch import ControlRecord, KRaftVersion, LeaderChange, RecordBatch, Voters
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.raft.voters import BOOTSTRAP_OFFSET
 
 EMPTY_LOG_HASH = 0
 
@@ -52,6 +53,8 @@ class SimulatedDisk:
         self.directories: dict[NodeId, Uuid] = {}
         self.voters: tuple[NodeId, ...] = ()
         """The voters while the log names none."""
+        self.formatted: Voters | None = None
+        """The voters that `kafka-storage format` has written into the 0-0 checkpoint."""
         self.lineage_id = ZERO_UUID
         self.given_way_by: Uuid | None = None
         self.high_watermark = Offset(0)
@@ -124,6 +127,13 @@ class SimulatedDisk:
         if newest is not None:
             found += [(Offset(newest.offset - 1), record) for record in self.snapshots[newest].control]
         return tuple(sorted(found, key=lambda entry: entry[0]))
+
+    @property
+    def formatted_control(self) -> tuple[tuple[Offset, ControlRecord], ...]:
+        """The records of the 0-0 checkpoint, which count only while the log is empty."""
+        if self.formatted is None or self.end_offset:
+            return ()
+        return ((BOOTSTRAP_OFFSET, KRaftVersion(1)), (BOOTSTRAP_OFFSET, self.formatted))
 
     @property
     def marks(self) -> dict[Epoch, int]:

@@ -40,23 +40,24 @@ class FaultInjector:
     def start(self) -> None:
         """Schedule the first fault of each kind."""
         parameters = self.parameters
-        self._schedule(parameters.cut_every, self._disconnect)
-        self._schedule(parameters.partition_every, self._partition)
-        self._schedule(parameters.crash_every, self._crash)
-        self._schedule(parameters.crash_all_every, self._crash_all)
-        self._schedule(parameters.pause_every, self._pause)
-        self._schedule(parameters.stop_every, self._shut_down_or_transfer)
-        self._schedule(parameters.wipe_every, self._wipe)
-        self._schedule(parameters.change_voters_every, self.operator.change_voters)
-        self._schedule(parameters.hang_every, self._hang)
-        self._schedule(parameters.slow_link_every, self._slow_down)
-        self._schedule(parameters.roll_back_every, self._copy_disk)
-        self._schedule(parameters.edit_every, self._edit_voters)
-        self._schedule(parameters.repair_every, self.repairs.repair_at_random)
+        self.schedule(parameters.cut_every, self._disconnect)
+        self.schedule(parameters.partition_every, self._partition)
+        self.schedule(parameters.crash_every, self._crash)
+        self.schedule(parameters.crash_all_every, self._crash_all)
+        self.schedule(parameters.pause_every, self._pause)
+        self.schedule(parameters.stop_every, self._shut_down_or_transfer)
+        self.schedule(parameters.wipe_every, self._wipe)
+        self.schedule(parameters.change_voters_every, self.operator.change_voters)
+        self.schedule(parameters.hang_every, self._hang)
+        self.schedule(parameters.slow_link_every, self._slow_down)
+        self.schedule(parameters.roll_back_every, self._copy_disk)
+        self.schedule(parameters.edit_every, self._edit_voters)
+        self.schedule(parameters.repair_every, self.repairs.repair_at_random)
         if parameters.round_trip_max:
             self.move_sites()
-            self._schedule(parameters.move_every, self.move_sites)
-        self._schedule(LOOK_EVERY_S, self._repair_if_needed)
+            self.schedule(parameters.move_every, self.move_sites)
+        if not parameters.is_about_bootstrap:
+            self.schedule(LOOK_EVERY_S, self._repair_if_needed)
         for node in self.nodes.values():
             self.plan_crashes(node)
 
@@ -95,14 +96,15 @@ class FaultInjector:
             node.crash_plan.steps = int(random.expovariate(parameters.crash_between))
         node.crash_chance_as_leader = parameters.crash_leader
 
-    def _schedule(self, every: float | None, fault: Callable[[], None]) -> None:
+    def schedule(self, every: float | None, fault: Callable[[], None]) -> None:
+        """Inject `fault` again and again, with this mean time in between. None: never."""
         if every is not None:
             self.scheduler.after(self.scheduler.random.expovariate(1 / every), self._inject, every, fault)
 
     def _inject(self, every: float, fault: Callable[[], None]) -> None:
         if not self.is_stopped:
             fault()
-            self._schedule(every, fault)
+            self.schedule(every, fault)
 
     def _choose_node(self) -> SimulatedNode | None:
         up = [node for node in self.nodes.values() if node.is_up]
@@ -168,13 +170,17 @@ class FaultInjector:
             node.roll_back(copy)
 
     def _edit_voters(self) -> None:
-        """Restart a node with `voters` that are cut down to itself, to some, or extended by all nodes."""
-        node, random = self._choose_node(), self.scheduler.random
+        node = self._choose_node()
         if node is not None:
-            others = [one for one in self.nodes if one != node.id]
-            count = random.choice((0, random.randint(0, len(others)), len(others)))
-            node.voters = tuple(sorted((node.id, *random.sample(others, count))))
+            node.voters = self.draw_file(node)
             node.crash(f"to start with the voters {node.voters} in its configuration")
+
+    def draw_file(self, node: SimulatedNode) -> tuple[NodeId, ...]:
+        """Return `voters` that are cut down to the node itself, to some, or extended by all nodes."""
+        random = self.scheduler.random
+        others = [one for one in self.nodes if one != node.id]
+        count = random.choice((0, random.randint(0, len(others)), len(others)))
+        return tuple(sorted((node.id, *random.sample(others, count))))
 
     def _pause(self) -> None:
         node = self._choose_node()

@@ -9,10 +9,11 @@ from collections.abc import Collection
 
 import attrs
 
-from yakt.ids import NodeId, OffsetAndEpoch
+from yakt.batch import Voters
+from yakt.ids import NodeId, OffsetAndEpoch, ReplicaKey
 from yakt.lab.sim.checker import BEGINNING, Checker, WritesOf
 from yakt.lab.sim.client_history import ClientHistory
-from yakt.lab.sim.disk import StoredSnapshot
+from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
 
 
 @attrs.frozen(eq=False)
@@ -32,6 +33,7 @@ class Lineages:
         self._writes_of = writes_of
         self._all: list[SimulatedLineage] = []
         self._excuses: list[str] = []
+        self._bootstrapped: dict[Voters | tuple[ReplicaKey, tuple[NodeId, ...]], SimulatedLineage] = {}
         self.main = self.begin(voters)
         """The lineage that the operator wants. Clients write to it, and it must make progress in the end."""
 
@@ -43,10 +45,25 @@ class Lineages:
         self._all.append(SimulatedLineage(checker, ClientHistory(checker)))
         return self._all[-1]
 
+    def bootstrapped_by(self, key: ReplicaKey, disk: SimulatedDisk) -> SimulatedLineage:
+        """The lineage that an empty disk starts if it is elected. Disks that were formatted alike share one."""
+        origin = disk.formatted or (key, disk.voters)
+        if origin not in self._bootstrapped:
+            lineage = self._bootstrapped[origin] = self.begin(disk.voters)
+            lineage.checker.has_rival_candidates = True
+            if disk.formatted is not None:
+                lineage.checker.fix_first_voters(ReplicaKey(one.id, one.directory_id) for one in disk.formatted.voters)
+        return self._bootstrapped[origin]
+
     @property
     def acknowledged(self) -> int:
         """How many writes the nodes of all lineages have acknowledged."""
         return sum(one.answers.acknowledged for one in self._all)
+
+    @property
+    def has_rival_log(self) -> bool:
+        """Whether a node has ever stored a record of another lineage than the main one."""
+        return any(one.checker.hashes for one in self._all if one is not self.main)
 
     def excuse(self, reason: str) -> None:
         """Record why the run skips a check or a fault."""

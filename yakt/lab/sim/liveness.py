@@ -51,7 +51,7 @@ def heal_and_wait(simulation: Simulation) -> None:
     if before.core_only and before.nodes > 2 and not before.lockstep and has_begun and operator.can_go_on():
         members, blocked = _choose_majority(simulation)
     simulation.faults.stop()
-    simulation.set_parameters(_healthy(before))
+    simulation.set_parameters(healthy(before))
     simulation.log(f"heals: {members} reach each other; {format_directions(blocked)} stays blocked")
     simulation.network.block(blocked)
     simulation.network.slow = frozenset()
@@ -59,7 +59,7 @@ def heal_and_wait(simulation: Simulation) -> None:
     _restart_nodes(simulation, members)
     # The slowest clock measures the timeout.
     unit = before.election_timeout / (1 - before.clock_skew)
-    late = _time_of_old_delays(simulation, before)
+    late = time_of_old_delays(simulation, before)
     if simulation.repairs.awaits_first_leader:
         _check_restore_of_one_node(simulation, late, unit)
     if not operator.can_go_on():
@@ -102,7 +102,7 @@ def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:
     return simulation.operator.can_go_on([node for node in simulation.nodes.values() if node.id not in members])
 
 
-def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
+def time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
     """Return how long a message, sync, timer or client request from before the repair may still take."""
     ends = [max(node.hangs_until, node.blocked_until) for node in simulation.nodes.values()]
     left = max(_time_of_slow_messages(simulation), max(ends) - simulation.scheduler.now)
@@ -213,7 +213,8 @@ def _check_idle(simulation: Simulation, nodes: list[SimulatedNode], late: float,
         raise ViolationError("L7 NoBusyLoop", f"each idle node takes {rate:.0f} steps a second")
 
 
-def _healthy(parameters: Parameters) -> Parameters:
+def healthy(parameters: Parameters) -> Parameters:
+    """Return the conditions after the faults have ended."""
     timeout = parameters.election_timeout
     return attrs.evolve(
         parameters,

@@ -11,6 +11,7 @@ The simulated records and snapshots are tiny, so `Parameters` says how many byte
 A message between two sites takes longer by their distance, which need not be the same in both directions.
 """
 
+from enum import Enum, auto
 from typing import NamedTuple, Protocol, TypeAlias, get_args
 
 from yakt.batch import RecordBatch
@@ -19,7 +20,7 @@ from yakt.lab.sim.lineages import SimulatedLineage
 from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.pings import Ping
 from yakt.lab.sim.scheduler import Scheduler
-from yakt.raft.events import BytesArrived, Event, PeerMet, StrangerMet
+from yakt.raft.events import BytesArrived, DialProgress, Event, PeerMet, StrangerMet
 from yakt.raft.messages import (
     FetchResponse,
     FetchSnapshotResponse,
@@ -49,6 +50,15 @@ DISTANCE_JITTER = 0.2
 """The share by which the time over a long link varies, if `Parameters.jitter` is 1."""
 SMALL_BYTES = 100
 """The size of a message without records, and of a control batch."""
+
+
+class Contact(Enum):
+    """What a process has last found out about another that still runs, by dialling it or by its hello."""
+
+    NOTHING = auto()
+    SILENT = auto()  # The kernel has accepted the connection, but the process hangs.
+    WAS_EMPTY = auto()
+    HAD_LOG = auto()
 
 
 class SenderFacts(NamedTuple):
@@ -93,6 +103,8 @@ class NetworkNode(Protocol):
 
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None: ...
 
+    def dialled(self, peer: NodeId, progress: DialProgress) -> None: ...
+
     def link_lost(self, peer: NodeId) -> None: ...
 
 
@@ -102,6 +114,7 @@ class SimulatedConnection:
     __slots__ = (
         "acceptor",
         "busy_until",
+        "contact",
         "dialler",
         "dialler_knows_open",
         "generation",
@@ -121,6 +134,7 @@ class SimulatedConnection:
         """No message of an earlier generation arrives any more, not even without tcp."""
         self.is_open = False
         self.is_dialling = False
+        self.contact = Contact.NOTHING
         self.dialler_knows_open = False
         """Whether the last thing that the dialler was told is that the connection is open."""
         self.latest: dict[NodeId, float] = {dialler: 0.0, acceptor: 0.0}
@@ -299,6 +313,8 @@ class Network:
             if peer != node:
                 self.disconnect(peer, node, delay + self.distances.get((node, peer), 0.0))
                 link = self.links[node, peer]
+                link.contact = Contact.NOTHING
+                self.links[peer, node].contact = Contact.NOTHING
                 link.dialler_knows_open = False
                 if link.is_open:
                     self._close(link)
@@ -320,6 +336,7 @@ class Network:
         for peer in self.nodes:
             if peer != node:
                 self._dial_later(self.links[node, peer])
+                self.nodes[node].dialled(peer, DialProgress.STARTED)
                 old = self.links[peer, node]
                 if old.dialler_knows_open and not old.is_open:
                     self.scheduler.after(RESET_S, self._notice_end, old, old.generation)
@@ -340,9 +357,18 @@ class Network:
         if link.is_open or not dialler.is_up:
             return
         there, back = (link.dialler, link.acceptor), (link.acceptor, link.dialler)
-        if not (dialler.is_responsive and acceptor.is_responsive) or there in self.blocked or back in self.blocked:
+        is_accepted = acceptor.is_up and there not in self.blocked and back not in self.blocked
+        if not (is_accepted and dialler.is_responsive and acceptor.is_responsive):
+            if dialler.is_responsive:
+                link.contact = Contact.SILENT if is_accepted else Contact.NOTHING
+                if is_accepted:
+                    dialler.dialled(link.acceptor, DialProgress.CONNECTED)
+                dialler.dialled(link.acceptor, DialProgress.FAILED)
             self._dial_later(link)
             return
+
+        for direction, peer in ((there, acceptor), (back, dialler)):
+            self.links[direction].contact = Contact.HAD_LOG if peer.origin.empty_disk is None else Contact.WAS_EMPTY
         # Each of the following calls can crash the node that it is made to.
         self._tell_lost(link)
         if not self._is_up(link.dialler):

@@ -10,7 +10,7 @@ afterwards leaves only then, and it handles no other event before.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
+from typing import Protocol, TypeAlias
 from uuid import UUID
 
 import attrs
@@ -35,6 +35,8 @@ from yakt.raft import invariants
 from yakt.raft.core import KRAFT_VERSIONS, RaftCore
 from yakt.raft.events import (
     AddVoterRequested,
+    Dialled,
+    DialProgress,
     Event,
     LinkLost,
     LinkOpened,
@@ -79,6 +81,19 @@ class CrashPlan:
 VoterChange: TypeAlias = AddVoterRequested | RemoveVoterRequested
 
 
+class BootstrapWatcher(Protocol):
+    """Checks the elections of nodes without a log, in the runs that are about the bootstrap."""
+
+    def voting(self, node: "SimulatedNode", candidate: ReplicaKey, epoch: Epoch) -> None:
+        """A node is about to vote for a candidate without a log, which may be itself."""
+
+    def bootstrapping(self, node: "SimulatedNode") -> None:
+        """A node without a log is about to lead."""
+
+    def stepped(self, node: "SimulatedNode") -> None:
+        """A step of the core and all its effects are done."""
+
+
 class SimulatedNode(ABC):
     """One node, a voter or an observer. Its `disk` survives crashes; `start` creates everything else anew."""
 
@@ -105,6 +120,9 @@ class SimulatedNode(ABC):
         self.lineage = lineages.main
         self.checker = self.lineage.checker
         self.checker.joined(self)
+        self.machine_remembers = False
+        """Whether the machine has recorded, outside the data directory, that this node has had a log."""
+        self.watcher: BootstrapWatcher | None = None
         self.incarnation = 0
         """How many times the node has started."""
         self.core: RaftCore | None = None
@@ -247,7 +265,7 @@ class SimulatedNode(ABC):
         self.storage = NodeStorage(self)
         if not self.disk.end_offset and not self.disk.quorum_state.epoch:
             self.disk.voters = self.voters
-            if self._would_found_a_cluster():
+            if self.watcher is None and self._would_found_a_cluster():
                 self.move_to(self.lineages.begin(self.voters))
         self.vote_requests: dict[tuple[Source, int], VoteRequest] = {}
         """The vote requests received, by sender and correlation id, so that the checker knows what a VoteResponse
@@ -278,7 +296,9 @@ class SimulatedNode(ABC):
         rollback.
         """
         before = self._founded.get(self.key)
-        if before is not None and self.key in before.checker.rolled_back:
+        if self.watcher is not None:
+            self.move_to(self.lineages.bootstrapped_by(self.key, self.disk))
+        elif before is not None and self.key in before.checker.rolled_back:
             self.move_to(before)
         elif self._would_found_a_cluster():
             self.move_to(self.lineages.begin(self.disk.voters))
@@ -304,7 +324,7 @@ class SimulatedNode(ABC):
                 disk.end_offset,
                 tuple(OffsetAndEpoch(*start) for start in disk.epoch_starts),
                 tuple((snapshot_id, len(snapshot.data)) for snapshot_id, snapshot in sorted(disk.snapshots.items())),
-                disk.control,
+                disk.formatted_control + disk.control,
                 disk.high_watermark,
                 disk.lineage_id,
                 disk.marks,
@@ -316,6 +336,7 @@ class SimulatedNode(ABC):
             cluster_id=CLUSTER_ID,
             endpoints=self.endpoints,
             named_in_file=self.voters,
+            machine_had_log=self.machine_remembers,
         )
 
     def crash(self, reason: str) -> None:
@@ -486,6 +507,11 @@ class SimulatedNode(ABC):
         if self.can_run_now(self.link_lost, peer):
             self.handle(LinkLost(peer))
 
+    def dialled(self, peer: NodeId, progress: DialProgress) -> None:
+        """An attempt to connect has got this far. Only the runs about the bootstrap tell the core."""
+        if self.watcher is not None and self.can_run_now(self.dialled, peer, progress):
+            self.handle(Dialled(peer, progress))
+
     # --- the operator
 
     def shut_down(self) -> None:
@@ -509,7 +535,8 @@ class SimulatedNode(ABC):
         """The core has made a step. Returns the index of the effect before which the node crashes, or -1."""
         self.steps += 1
         sender, self._sender = self._sender, None
-        if not self.disk.end_offset and any(type(one) is do.SaveElection and one.voted == self.key for one in effects):
+        elections = [] if self.disk.end_offset else [one for one in effects if type(one) is do.SaveElection]
+        if any(map(self._is_candidacy, elections)):
             self._stand_without_a_log()
         elif sender is not None and sender.lineage is not self.lineage:
             taken = [effect for effect in effects if isinstance(effect, TAKING)]
@@ -517,6 +544,8 @@ class SimulatedNode(ABC):
                 self.move_to(sender.lineage)
             elif taken and sender.has_log and not self._is_own_voters_vote(sender, taken[0]):
                 raise ViolationError("S23 HistoriesNeverMix", f"another lineage makes node {self.id} do {taken[0]}")
+        if self.watcher is not None:
+            self._show_elections(self.watcher, elections, sender)
         plan = self.crash_plan
         if plan.steps >= 0 and len(effects) > 1:
             plan.steps -= 1
@@ -524,20 +553,44 @@ class SimulatedNode(ABC):
                 return int(self.scheduler.random.random() * len(effects))
         return -1
 
+    def _is_candidacy(self, election: do.SaveElection) -> bool:
+        # In a run about the bootstrap, each candidate has its own lineage, which it leaves when it follows the winner.
+        has_lost = self.watcher is not None and election.leader_id not in (None, self.id)
+        return election.voted == self.key and not has_lost
+
+    def _show_elections(
+        self, watcher: BootstrapWatcher, elections: Sequence[do.SaveElection], sender: SenderFacts | None
+    ) -> None:
+        """Tell the watcher what this node, which has no log, is about to store."""
+        stored = self.disk.quorum_state
+        empty_disks = (self.key, None if sender is None else sender.empty_disk)
+        for election in elections:
+            is_new = (election.epoch, election.voted) != (stored.epoch, stored.voted)
+            if is_new and election.voted is not None and election.voted in empty_disks:
+                watcher.voting(self, election.voted, election.epoch)
+            if election.leader_id == self.id and self.role == "leader":
+                watcher.bootstrapping(self)
+
     def _is_own_voters_vote(self, sender: SenderFacts, effect: do.Effect) -> bool:
         """Whether the effect stores this node's own election, after a message from one of its voters that has no log.
 
-        That voter's vote counts in this lineage, even if it has heard another lineage's epoch.
+        That voter's vote counts in this lineage, even if it has heard another lineage's epoch. Where candidates
+        compete for the bootstrap, so does the epoch that it has got from a rival.
         """
         is_own_election = (
             type(effect) is do.SaveElection and effect.voted == self.key and effect.leader_id in (None, self.id)
         )
-        return is_own_election and sender.empty_disk in self.checker.voters_of(self.disk)
+        is_rivals_epoch = type(effect) is do.SaveElection and self.checker.has_rival_candidates
+        return (is_own_election or is_rivals_epoch) and sender.empty_disk in self.checker.voters_of(self.disk)
 
     def end_step(self) -> None:
         """All effects of a step are carried out."""
         assert self.core is not None
         quorum = self.core.quorum
+        if self.watcher is not None:
+            self.watcher.stepped(self)
+            if self.high_watermark and self.disk.safe_end and self.id in self.parameters.remembering:
+                self.machine_remembers = True
         has_changed = quorum.role is not self._last_role
         if has_changed:
             self._last_role = quorum.role

@@ -15,6 +15,10 @@ NODES = (3, 3, 3, 5, 5, 1)
 DEFAULT_TIMEOUTS: Mapping[str, Any] = {"election_timeout": 0.3, "fetch_timeout": 0.6}
 
 Ailment: TypeAlias = Literal["hung-disk", "slow-link", "slow-syncs"]
+Formatting: TypeAlias = Literal["standalone", "all-standalone", "initial-controllers"]
+FORMATTINGS: tuple[Formatting | None, ...] = (None, None, "standalone", "all-standalone", "initial-controllers")
+BOOTSTRAP_EVERY = 5
+"""The last of each so many seeds is a run about the bootstrap."""
 
 
 @attrs.frozen(kw_only=True)
@@ -143,6 +147,23 @@ class Parameters:
 
     keeps_files: bool = False
     """Whether the operator updates `voters` in the files when adding a voter, as `yakt example-config --join` does."""
+    # bootstrap
+    is_about_bootstrap: bool = False
+    """Whether this is a run of `yakt.lab.sim.bootstrap`. The parameters below apply only to those."""
+    formatting: Formatting | None = None
+    """How `kafka-storage format` prepares the voters' disks. None: not at all, or with `--no-initial-controllers`."""
+    standalone_node: int = 1
+    """The one node that gets `--standalone`, if `formatting` is "standalone"."""
+    wrong_files: float = 0.0
+    """Probability that a node has wrong `voters` from the start."""
+    remembering: tuple[int, ...] = ()
+    """The nodes whose machines can record, outside the data directory, that they have had a log."""
+    unmount_every: float | None = None
+    """Mean time between reboots of some machines, whose disks are then missing for a while."""
+    format_every: float | None = None
+    """Mean time between losses of some disks, whose replacements are formatted as on the first day."""
+    lose_first_leader: float = 0.0
+    """Probability that this happens to a node just after it has bootstrapped a cluster."""
 
     def line(self) -> str:
         """All parameters that differ from their defaults, on one line."""
@@ -156,7 +177,58 @@ class Parameters:
 
 def draw(seed: int, nodes: int | None = None) -> Parameters:
     """The parameters of a seed; with `nodes`, only the number of voters differs."""
+    if seed % BOOTSTRAP_EVERY == BOOTSTRAP_EVERY - 1:
+        return draw_for_bootstrap(seed, nodes)
     return _draw_distances(seed, draw_for_one_site(seed, nodes))
+
+
+def draw_for_bootstrap(seed: int, nodes: int | None = None) -> Parameters:
+    """The parameters of a run about the bootstrap. Faults are frequent, and clients use few of the events."""
+    random = Random(f"bootstrap {seed}")
+
+    def every(low: float, high: float, probability: float = 0.4) -> float | None:
+        return random.uniform(low, high) if random.random() < probability else None
+
+    drawn = random.choice((3, 3, 3, 3, 3, 3, 5, 1))
+    count = nodes or drawn
+    formatting = random.choice(FORMATTINGS)
+    grows = formatting in ("standalone", "all-standalone") and count > 1
+    share_remembering = random.choice((0.0, 0.5, 1.0))
+    flush = random.choice((0.0, 0.003, 0.02, 0.1))
+    parameters = Parameters(
+        nodes=count,
+        is_about_bootstrap=True,
+        formatting=formatting,
+        kraft_version=int(formatting is not None or random.random() < 0.2),
+        change_voters_every=every(0.1, 0.5, 0.8 if grows else 0.0),
+        spares=random.choice((0, 0, 0, 1)),
+        wrong_files=random.choice((0.0, 0.0, 0.3, 0.5)),
+        unmount_every=every(0.5, 3.0),
+        format_every=every(1.0, 5.0, 0.3),
+        lose_first_leader=random.choice((0.0, 0.0, 0.7)),
+        delay=random.choice((0.001, 0.005, 0.03)),
+        spike=random.choice((0.0, 0.0, 0.03)),
+        cut_every=every(0.1, 1.0),
+        partition_every=every(0.2, 1.5),
+        crash_every=every(0.3, 2.0),
+        crash_handling=random.choice((0.0, 0.0, 0.05)),
+        crash_leader=random.choice((0.0, 0.0, 0.5)),
+        crash_between=random.choice((0.0, 0.0, 0.05)),
+        crash_all_every=every(1.0, 4.0, 0.2),
+        restart_max=random.choice((0.05, 0.3, 1.0)),
+        pause_every=every(0.3, 2.0),
+        pause_max=random.choice((0.3, 2.0)),
+        flush=flush,
+        sync=random.choice((0.0, flush / 4)),
+        fetch_batches=random.choice((1, 50)),
+        snapshot_every=random.choice((None, None, 3)),
+        writers=1,
+        readers=random.choice((0, 1)),
+        think=0.2,
+    )
+    ids = range(1, count + 1)
+    remembering = tuple(node for node in ids if random.random() < share_remembering)
+    return attrs.evolve(parameters, remembering=remembering, standalone_node=random.choice(ids))
 
 
 def _draw_distances(seed: int, parameters: Parameters) -> Parameters:

@@ -6,12 +6,15 @@ import attrs
 
 from yakt.errors import ViolationError
 from yakt.lab.sim import liveness
+from yakt.lab.sim.bootstrap import recovery
 from yakt.lab.sim.parameters import Parameters, draw
 from yakt.lab.sim.scheduler import Trace
 from yakt.lab.sim.simulation import Outcome, Simulation
 
 EVENTS = 3000
 """The default number of events with faults."""
+BOOTSTRAP_SHARE = 0.4
+"""The share of those events that a run about the bootstrap has."""
 CRASH = "crash"
 """The `check` of a run that ended with an exception other than a ViolationError."""
 
@@ -31,9 +34,12 @@ def simulate(
     check, message, acknowledged = None, "", None
     try:
         simulation.start()
-        simulation.scheduler.run(events=events)
+        simulation.scheduler.run(events=round(events * BOOTSTRAP_SHARE) if drawn.is_about_bootstrap else events)
         acknowledged = simulation.lineages.acknowledged
-        liveness.heal_and_wait(simulation)
+        if drawn.is_about_bootstrap:
+            recovery.heal_and_wait(simulation)
+        else:
+            liveness.heal_and_wait(simulation)
     except ViolationError as failure:
         check, message = failure.check, str(failure)
     except Exception as failure:

@@ -6,6 +6,8 @@ import attrs
 
 from yakt.ids import NodeId
 from yakt.lab.sim import full_node, state_machine
+from yakt.lab.sim.bootstrap.checks import BootstrapChecks
+from yakt.lab.sim.bootstrap.machines import Machines
 from yakt.lab.sim.checker import WritesOf
 from yakt.lab.sim.clients import Reader, SimulatedClient, Writer
 from yakt.lab.sim.core_node import CoreNode
@@ -80,12 +82,15 @@ class Simulation:
         self.operator = Operator(self.scheduler, self.nodes, self.lineages)
         self.repairs = Repairs(self.operator, voters)
         self.faults = FaultInjector(self.scheduler, parameters, self.nodes, self.network, self.repairs)
+        self.machines = Machines(self.faults)
+        watcher = BootstrapChecks(self.machines) if parameters.is_about_bootstrap else None
         nodes = list(self.nodes.values())
         kinds: list[type[SimulatedClient]] = [Writer] * parameters.writers + [Reader] * parameters.readers
         self.clients = [
             kind(number, self.scheduler, parameters, nodes, self.lineages) for number, kind in enumerate(kinds)
         ]
         for node in nodes:
+            node.watcher = watcher
             node.network = self.network
             node.clock_rate = 1 + self.scheduler.random.uniform(-parameters.clock_skew, parameters.clock_skew)
             node.clock_start = self.scheduler.random.uniform(0, 1000)
@@ -95,6 +100,8 @@ class Simulation:
 
     def start(self) -> None:
         """Start the nodes, the clients and the faults."""
+        if self.parameters.is_about_bootstrap:
+            self.machines.start()
         for node in self.nodes.values():
             node.start()
         for client in self.clients:
