@@ -6,6 +6,7 @@ import os
 import shutil
 from contextlib import closing, suppress
 from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 
 import attrs
@@ -27,7 +28,7 @@ from yakt.lab.dev.configs import dev_configs
 from yakt.ops.backup import restore
 from yakt.storage import format as fmt
 from yakt.storage.files import OsFiles
-from yakt.storage.held_directory import DirectoryReplacedError
+from yakt.storage.held_directory import DirectoryReplacedError, HeldDirectory
 from yakt.storage.lock import MOVED
 from yakt.storage.room import why_no_room
 
@@ -202,3 +203,14 @@ def test_a_failed_restore_does_not_clean_up_in_a_directory_that_has_arrived(tmp_
     with pytest.raises(DirectoryReplacedError):
         restore.restore(None, SimpleNamespace(epoch=1, lineage_id=bytes(16)), config, None)
     assert fingerprint(config.node.data) == before
+
+
+def test_a_disk_that_arrives_at_the_working_directory_is_noticed_with_a_relative_path(tmp_path, monkeypatch):
+    used(tmp_path / "own")
+    used(tmp_path / "other")
+    monkeypatch.chdir(tmp_path / "own")
+    with closing(HeldDirectory(Path("data"))) as held:
+        held.check_not_replaced()
+        swap(tmp_path, "")
+        with pytest.raises(DirectoryReplacedError):
+            held.check_not_replaced()

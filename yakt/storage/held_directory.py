@@ -76,7 +76,8 @@ class HeldDirectory:
     """The data directory to which `path` leads now. Raises OSError. The methods may be called from several threads."""
 
     def __init__(self, path: Path) -> None:
-        self._path = path
+        # A mount over the working directory does not move the process, so a relative path would never show it.
+        self._path = path.absolute()
         self._root = _Descriptor()
         self._log = _Descriptor()
         self._mutex = threading.Lock()
