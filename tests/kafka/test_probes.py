@@ -35,6 +35,7 @@ OLD = "no broker that is supported sends this version"
 KEPT = "Kafka refuses it without an authorizer; YAKt stores ACLs for the brokers that have one"
 ALONE = "the follower in this test does not know a leader"
 SENT_AWAY = "a broker of 4.3 or later would stay after UNKNOWN_LEADER_EPOCH, so YAKt answers BROKER_NOT_AVAILABLE"
+FOREIGN = "a broker with records that were never committed is refused, and not told to truncate"
 DIFFERENCES: dict[str, str] = {
     "apiversions-too-new-v5": "YAKt supports version 5, but the body of the request has version 4",
     "beginquorumepoch-current": OWN_PROTOCOL,
@@ -44,7 +45,9 @@ DIFFERENCES: dict[str, str] = {
     "deleteacls-no-authorizer": KEPT,
     "describeacls-no-authorizer": KEPT,
     "describecluster-v0": OLD,
+    "fetch-beyond-end": FOREIGN,
     "fetch-discovery-follower": ALONE,
+    "fetch-diverging-epoch-0": FOREIGN,
     "fetch-higher-epoch": SENT_AWAY,
     "fetch-higher-epoch-follower": SENT_AWAY,
     "fetch-same-epoch-follower": ALONE,
@@ -179,6 +182,10 @@ async def ask(client: Client, api: Api, version: int, entry: Any, translator: Tr
         body = msgspec.structs.replace(body, current_metadata_offset=(1 << 40) if theirs.is_caught_up else -1)
     if api is apis.FETCH:
         body = msgspec.structs.replace(body, max_wait_ms=min(body.max_wait_ms, 0))
+    if entry["case"] == "fetch-at-end-nowait":  # The recorded log was longer than this one.
+        [topic] = body.topics
+        at_end = msgspec.structs.replace(topic.partitions[0], fetch_offset=translator.image().end_offset)
+        body = msgspec.structs.replace(body, topics=(msgspec.structs.replace(topic, partitions=(at_end,)),))
     ours = await client.ask(api, version, body, "probe")
     translator.learn(theirs, ours)
     return theirs, ours
