@@ -71,7 +71,10 @@ def test_a_node_of_another_cluster_is_not_awaited():
 
 
 def test_a_node_that_has_answered_and_is_down_again_is_not_awaited():
-    run("standalone 1; restart 1; dial 1 -> 2 CONNECTED; restart 2; crash 2; run 2s; expect 1 role=leader")
+    run(
+        "standalone 1; restart 1; dial 1 -> 2 CONNECTED; restart 2; crash 2; dial 1 -> 2 FAILED",
+        "run 2s; expect 1 role=leader",
+    )
 
 
 @pytest.mark.parametrize("order", list(itertools.permutations((1, 2, 3))), ids=str)

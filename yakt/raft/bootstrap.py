@@ -96,6 +96,8 @@ class Bootstrap:
             return Obstacle(Cause.NO_ANSWER, silent)
         if rivals := tuple(node for node in to_ask if node in hellos and self._goes_first(node, hellos[node])):
             return Obstacle(Cause.RIVAL, rivals)
+        if reconnecting := tuple(filter(self._is_reconnecting, to_ask)):
+            return Obstacle(Cause.STILL_ASKING, reconnecting)
         if self._is_still_asking():
             return Obstacle(Cause.STILL_ASKING, self.unreached_nodes())
 
@@ -149,6 +151,10 @@ class Bootstrap:
             return True  # That node does not ask this one, so it would not wait.
         own_voters = self._trust.voters.ids
         return (len(hello.voters), hello.voters) < (len(own_voters), own_voters)
+
+    def _is_reconnecting(self, node: NodeId) -> bool:
+        """Whether the hello of `node` may be out of date, because a node closes its connections when it gets a log."""
+        return node in self._trust.peers and node not in self._linked and node not in self._dials
 
     def _is_still_asking(self) -> bool:
         unreached = self.unreached_nodes()
