@@ -156,6 +156,28 @@ async def test_a_broker_stays_refused_after_the_log_has_passed_its_offset():
         await assert_refused(nodes, offset + 10, epoch)
 
 
+async def test_a_broker_stays_refused_if_it_returns_much_later_with_a_shorter_log_and_registers_first():
+    async with running(1) as nodes:
+        offset, epoch = await write(nodes)
+        await assert_refused(nodes, offset + 10, epoch)
+        await write(nodes, 20)
+        await restart(nodes)
+        assert await register(nodes) == ErrorCode.INVALID_REGISTRATION
+        await assert_refused(nodes, offset + 8, epoch)
+
+
+async def test_a_new_broker_may_take_the_id_of_a_leftover_that_is_gone():
+    async with running(1) as nodes:
+        await assert_refused(nodes, FAR, 1)
+        await trio.sleep(foreign_brokers.REPORT_S)
+        request = fetching(1, 0, 0)
+        [topic] = request.topics
+        on_new_disk = replace(topic, partitions=(replace(topic.partitions[0], replica_directory_id=b"d" * 16),))
+        client = await nodes.servers[1].connect()
+        await client.ask(apis.FETCH, 17, replace(request, topics=(on_new_disk,)))
+        assert await register(nodes, directory=b"d" * 16) == ErrorCode.NONE
+
+
 async def test_a_repeated_fetch_is_screened_too():
     async with running(1) as nodes:
         offset, epoch = await write(nodes)

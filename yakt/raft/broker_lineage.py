@@ -7,8 +7,8 @@ partitions in the metadata, and would set them aside or delete them.
 
 A Fetch names no lineage and no mark, so these foreign logs cannot be recognized:
 
-- A log that ends at an offset which this log has in the same epoch, unless a node saw the broker while it was still
-  ahead (`yakt.node.observers.foreign_brokers`).
+- A log that ends at an offset which this log has in the same epoch, unless this node saw the broker while it was
+  still ahead (`yakt.node.observers.foreign_brokers`).
 - A log that ends before the start of this trimmed log, in an epoch that is not above the first one here.
 - The log of a broker whose id is registered here, if its last epoch is below every epoch of this trimmed log.
 - An empty log, even if the broker still has partitions.
@@ -60,7 +60,7 @@ def judge(quorum: Quorum, end: OffsetAndEpoch, *, is_confirmed: bool, is_registe
         return Verdict.FITS
 
     # A trimmed log no longer shows who led its early epochs. But if Kafka did, this cluster knows the broker.
-    may_be_from_kafka = is_registered and end.epoch < _epoch_before(quorum.log, quorum.log.start_offset)
+    may_be_from_kafka = is_registered and end.epoch < _last_epoch_below(quorum.log, quorum.log.start_offset)
     return Verdict.FITS if may_be_from_kafka else verdict
 
 
@@ -69,19 +69,19 @@ def _compare(log: RaftLog, committed: Offset, end: OffsetAndEpoch, *, is_confirm
     oldest = log.oldest_snapshot
     starts_at_snapshot = oldest is not None and oldest.offset == log.start_offset
     if end.offset < log.start_offset or (end.offset == log.start_offset and not starts_at_snapshot):
-        return Verdict.FOREIGN if end.epoch > _epoch_before(log, log.start_offset) else Verdict.FITS
+        return Verdict.FOREIGN if end.epoch > _last_epoch_below(log, log.start_offset) else Verdict.FITS
 
-    is_in_log = end.offset <= log.end_offset and _epoch_before(log, end.offset) == end.epoch
+    is_in_log = end.offset <= log.end_offset and _last_epoch_below(log, end.offset) == end.epoch
     if end.offset <= committed:
         return Verdict.FITS if is_in_log else Verdict.FOREIGN
 
-    if is_confirmed or end.epoch < _epoch_before(log, committed):
+    if is_confirmed or end.epoch < _last_epoch_below(log, committed):
         return Verdict.FOREIGN
     # Followers often learn of a commit after the brokers, and must name a new leader to them without delay.
     return Verdict.FITS if is_in_log else Verdict.UNKNOWN
 
 
-def _epoch_before(log: RaftLog, offset: Offset) -> Epoch:
+def _last_epoch_below(log: RaftLog, offset: Offset) -> Epoch:
     """The epoch of the record before `offset`, which lies between the log's start and end. 0 if there is none.
 
     If no snapshot ends at the start of a trimmed log, the result for that offset is only an upper bound.

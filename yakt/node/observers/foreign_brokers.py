@@ -10,7 +10,7 @@ connections whose last fetch was served.
 
 A refused broker stays at its offset while this log grows and is trimmed, so its log may come to look like a prefix.
 Each node therefore stores where the foreign logs end. Anybody who may fetch can forge such an entry, so an entry counts
-only for that exact position, and not for a broker that is registered here.
+only for that disk, in that epoch and up to that offset, and not for a broker that is registered here.
 """
 
 import math
@@ -55,6 +55,10 @@ class _ForeignLog:
     end: OffsetAndEpoch
     seen_at: float = -math.inf
     seen_at_offset: int = 0
+
+    def may_end_at(self, end: OffsetAndEpoch) -> bool:
+        """Whether this log can end at `end` now. A power failure at the broker may have shortened it."""
+        return end.epoch == self.end.epoch and 0 < end.offset <= self.end.offset
 
 
 class ForeignBrokers:
@@ -133,7 +137,7 @@ class ForeignBrokers:
         quorum = self._driver.core.quorum
         is_registered = self._driver.loader.image.brokers.get(replica.id) is not None
         known = self._foreign.get(replica)
-        if known is not None and known.end == end and not is_registered and broker_lineage.applies(quorum):
+        if known is not None and known.may_end_at(end) and not is_registered and broker_lineage.applies(quorum):
             return Verdict.FOREIGN
         return broker_lineage.judge(quorum, end, is_confirmed=is_confirmed, is_registered=is_registered)
 
@@ -177,6 +181,12 @@ class ForeignBrokers:
         for replica in self._refused_with_id(broker_id):
             if broker_id not in self._accepted or replica.directory_id in directories:
                 raise errors.invalid_registration(describe_foreign([broker_id]).text)
+
+        # No fetch has come in time. A registration would cancel what an earlier fetch has shown, however long ago.
+        was_foreign = any(replica.id == broker_id for replica in self._foreign)
+        is_registered = self._driver.loader.image.brokers.get(broker_id) is not None
+        if will_fetch and was_foreign and not is_registered and self._awaits_fetch(broker_id):
+            raise errors.invalid_registration(describe_foreign([broker_id]).text)
 
     def _awaits_fetch(self, broker_id: int) -> bool:
         if broker_id in self._accepted or self._refused_with_id(broker_id):
@@ -251,5 +261,7 @@ def describe_foreign(broker_ids: Collection[int]) -> Reason:
         f"{subject} metadata that this cluster never committed. Such a broker is refused, because it would lose its "
         "partitions here. If the nodes run on empty or wrong disks, stop them and bring the real disks back, or "
         "restore from the broker's metadata log with `yakt snapshot restore`. If the broker is a leftover of an "
-        "earlier cluster, stop it, then empty and format its log directories, which deletes its records",
+        "earlier cluster, stop it, then empty and format its log directories, which deletes its records. After a split "
+        "brain or a rollback of disks, move only its directory __cluster_metadata-0 away: it then keeps the partitions "
+        "that this cluster knows",
     )
