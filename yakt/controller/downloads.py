@@ -38,7 +38,9 @@ SLOW_S = 1.0
 """A download that takes longer is slow. A broker that asks again sooner has not run into its timeout."""
 STUCK_TIMEOUTS = 3
 SLOWEST_BYTES_PER_S, DOWNLOAD_MAX_S = 16 * 1024, 60.0
-"""How long a response can be under way. After that, the link no longer explains the broker's silence."""
+"""How long a response can be under way. After that, the link no longer explains the broker's silence.
+
+So a disk that hangs just when a large response arrives is found that much later."""
 AFTERMATH_S = 10.0
 """How long a slow download still counts after its end. The next probe of the broker's ports finishes in that time."""
 BROKERS_MAX = 10_000

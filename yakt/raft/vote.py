@@ -45,8 +45,10 @@ def on_connected(quorum: Quorum, effects: Effects, role: Prospective | Candidate
 
 
 def _send_request(quorum: Quorum, effects: Effects, role: Prospective | Candidate, voter: NodeId) -> None:
-    if voter in role.granted or voter in role.rejected or quorum.trust.keeps_epoch_from(voter):
+    if voter in role.granted or voter in role.rejected:
         return
+    if quorum.bootstrap.obstacle() is not None:
+        return  # The election is futile by now, and its epoch must not reach a cluster that this node has just met.
     key = quorum.voters.key(voter)
     if key is None:
         return  # The voter has never connected. Its vote could come from a replaced disk, so it would not count.

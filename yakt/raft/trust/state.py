@@ -281,11 +281,6 @@ class Trust:
     def _is_of_other_lineage(self, peer: Peer) -> bool:
         return are_strangers(self.lineage_id, self._known_disks() if self.log.end_offset else (), peer.hello)
 
-    def keeps_epoch_from(self, node: NodeId) -> bool:
-        """Whether this node has no log, and must not tell its epoch to `node`, which is of another lineage."""
-        peer = self.peers.get(node)
-        return peer is not None and (self._own_log(), self._sender(peer)) == (OwnLog.EPOCH, Sender.OTHER_LINEAGE)
-
     def judge_peers(self) -> None:
         """Compute `distrusted`, after the peers, the voters or the lineage have changed."""
         self.distrusted = {node: why for node, peer in self.peers.items() if (why := self._judge(peer)) is not None}
