@@ -4,16 +4,14 @@ import pytest
 
 from tests.controller.degraded import FAULTS, Fleet
 from tests.controller.probed_brokers import UNKNOWN
-from yakt.controller.auto_demotion import DELAYS_MAX, QUIET_S, REPEAT_S, SHRINK_DELAY_S, SHRINK_MEMORY_S
+from yakt.controller.auto_demotion import QUIET_S, REPEAT_S
 from yakt.metadata.records import NoOpRecord
 from yakt.queries.in_words import in_words
-
-INELIGIBLE_REPLICA = 107
 
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_writes_resume_and_the_demotion_ends_a_while_after_the_last_sign(fault):
-    fleet = Fleet()
+    fleet = Fleet(has_elr=True)
     epochs = [row.leader_epoch for row in fleet.rows]
     fleet.fail(0, fault)
     fleet.run(19)
@@ -119,20 +117,12 @@ def test_a_broker_stays_demoted_until_it_works(fault, event):
 @pytest.mark.parametrize("after_s", [0, 3, 8, 12, 15])
 @pytest.mark.parametrize("fault", FAULTS)
 def test_writes_resume_whenever_the_controller_fails_during_a_fault(fault, after_s):
-    fleet = Fleet()
+    fleet = Fleet(has_elr=True)
     fleet.fail(0, fault)
     fleet.run(after_s)
     fleet.fail_over()
     fleet.run(20)
     assert (fleet.ever_demoted, fleet.takes_writes) == ({0}, True)
-
-
-def test_a_new_controller_keeps_the_followers_of_a_leader_that_it_has_not_reached_yet():
-    fleet = Fleet(on=("unreachable",))
-    fleet.fail_over()
-    assert fleet.change_isr(0, 0) == INELIGIBLE_REPLICA
-    fleet.run(3)
-    assert fleet.change_isr(0, 0) == 0
 
 
 def test_brokers_that_were_never_reached_show_no_sign_and_block_no_demotion():
@@ -214,44 +204,15 @@ def test_a_stalled_broker_leaves_an_isr_only_when_that_is_large_enough(least):
     assert fleet.rows[0].isr == ((0, 1, 2) if least == 3 else (1, 2))
 
 
-def test_a_leader_may_remain_alone_after_the_delay():
-    fleet = Fleet()
-    assert fleet.change_isr(0, 0) == INELIGIBLE_REPLICA
-    fleet.run(SHRINK_DELAY_S - 1)
-    assert fleet.change_isr(0, 0) == INELIGIBLE_REPLICA
-    fleet.run(2)
-    assert fleet.change_isr(0, 0) == 0
-
-
-@pytest.mark.parametrize("sign", ["unreachable", "stalled"])
-@pytest.mark.parametrize("fault", ["listener", "disk", "cut off"])
-def test_followers_stay_electable_while_their_leader_is_about_to_show_an_enabled_sign(fault, sign):
-    fleet = Fleet(on=(sign,))
-    is_enabled = FAULTS[fault] == sign
+@pytest.mark.parametrize("has_elr", [False, True])
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_degraded_leader_may_remain_alone_and_then_only_an_eligible_replica_takes_over(fault, has_elr):
+    fleet = Fleet(has_elr=has_elr)
     fleet.fail(0, fault)
     fleet.run(7)
-    assert not fleet.signs
-    assert fleet.change_isr(0, 0) == (INELIGIBLE_REPLICA if is_enabled else 0)
-    assert fleet.change_isr(1, 1) == 0
-    fleet.run(12)
-    assert fleet.takes_writes == is_enabled
-
-
-def test_a_leader_that_asks_rarely_is_not_refused_for_ever():
-    fleet = Fleet()
-    codes = []
-    for _ in range(DELAYS_MAX + 1):
-        codes.append(fleet.change_isr(0, 0))
-        fleet.run(SHRINK_MEMORY_S + 1, replicates=False)
-    assert codes == [INELIGIBLE_REPLICA] * DELAYS_MAX + [0]
-
-
-@pytest.mark.parametrize(("least", "fenced"), [(1, ()), (3, ()), (2, (2,))])
-def test_a_shrink_is_not_delayed_where_that_cannot_help(least, fenced):
-    fleet = Fleet(least=least)
-    for broker_id in fenced:
-        fleet.do(f"BROKER FENCE {broker_id}")
     assert fleet.change_isr(0, 0) == 0
+    fleet.run(12)
+    assert (fleet.demoted, fleet.takes_writes) == ({0}, has_elr)
 
 
 def disturb(fleet, broker):
@@ -273,16 +234,19 @@ def disturb(fleet, broker):
 
 @pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 60))])
 def test_only_a_broker_with_a_lasting_fault_is_demoted_and_never_two(seed):
-    fleet = Fleet(3 + seed % 3, seed, has_elr=seed % 2 == 0)
+    has_elr = seed % 2 == 0
+    fleet = Fleet(3 + seed % 3, seed, has_elr=has_elr)
     chance = fleet.random
     for _ in range(6):
         disturb(fleet, chance.choice(fleet.brokers))
     assert not fleet.ever_shown
     first, second, *healthy = chance.sample(fleet.brokers, len(fleet.brokers))
     fleet.do("PARTITION ELECT")
-    fleet.fail(first.id, chance.choice([*FAULTS]))
+    fault = chance.choice([*FAULTS])
+    fleet.fail(first.id, fault)
     fleet.run(20)
-    assert fleet.takes_writes
+    may_lack_successor = fault == "cut off" and not has_elr
+    assert fleet.takes_writes or may_lack_successor
     fleet.fail(second.id, chance.choice([*FAULTS]))
     for _ in range(5):
         disturb(fleet, chance.choice(healthy))

@@ -145,7 +145,6 @@ SECOND_EVENTS = {
     "a failover": (50, lambda fleet: fleet.fail_over()),
     "a pause of the controller": (28, lambda fleet: setattr(fleet.cluster, "now", fleet.now + 40)),
     "the follower is dropped, and rejoins": (50, lambda fleet: (fleet.change_isr(1, 0), fleet.change_isr(1, 0, 1))),
-    "a delayed shrink": (50, lambda fleet: fleet.change_isr(1, 0)),
 }
 """What happens 20 s into a catch-up, and the seconds for which the leader must stay after that."""
 
@@ -153,7 +152,7 @@ SECOND_EVENTS = {
 @pytest.mark.parametrize("event", SECOND_EVENTS)
 @pytest.mark.parametrize("is_demoted", [True, False])
 def test_the_controller_elects_a_follower_only_when_it_has_had_time_to_catch_up(is_demoted, event):
-    fleet = rejoining(is_demoted, on=("dropped",) if event == "a delayed shrink" else ())
+    fleet = rejoining(is_demoted)
     left_s, cause = SECOND_EVENTS[event]
     fleet.run(20, replicates=False)
     cause(fleet)
