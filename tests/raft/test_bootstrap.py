@@ -169,6 +169,15 @@ def test_a_standalone_replacement_asks_again_if_it_restarts_before_its_first_rec
     cluster.run("expect 3 voters=1,2,3")
 
 
+def test_a_replacement_whose_own_election_has_left_it_in_a_later_epoch_joins_once_it_is_emptied():
+    run(
+        USED,
+        "crash 3; standalone 3; election 3 1 leader=3; restart 3; run 5s",
+        "expect 3 obstacle=CLUSTER_EXISTS:1,2 leader=None; expect 1 role=leader epoch=1",
+        "crash 3; restart 3 wiped; run 2s; expect 3 leader=1 committed=21",
+    )
+
+
 # The machine remembers
 
 

@@ -45,6 +45,13 @@ def test_an_observer_is_no_stranger_after_the_first_leader_has_lost_its_first_re
     check_in_one_site(1504999)
 
 
-def test_a_distant_leader_stays_although_a_follower_has_not_measured_its_link() -> None:
-    outcome = simulate(12130, events=1000)
+def test_a_node_whose_bootstrap_was_overtaken_joins_once_it_is_emptied() -> None:
+    outcome = simulate(701083, events=1000)
+    assert not outcome.check, outcome.message
+    assert "its own bootstrap had left it ahead" in str(outcome.excuses)
+
+
+@pytest.mark.parametrize("seed", [12130, 700453])
+def test_a_distant_leader_stays_although_a_follower_has_not_measured_its_link(seed: int) -> None:
+    outcome = simulate(seed, events=1000)
     assert not outcome.check, outcome.message

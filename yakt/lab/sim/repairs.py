@@ -116,6 +116,14 @@ class Repairs:
         if any(node.origin.has_log or node.checker.start.offset for node in strangers):
             for node in strangers:
                 self._empty(node)
+            return
+
+        # HEALTH gives the same advice to a node that has crashed before the first record of a lineage of its own.
+        leaders = self.operator.leaders
+        for node in strangers:
+            if leaders and node.epoch > leaders[-1].epoch:
+                self.lineages.excuse("a node without a log was emptied, since its own bootstrap had left it ahead")
+                self._empty(node)
 
     @property
     def awaits_first_leader(self) -> bool:
