@@ -285,7 +285,8 @@ def test_who_may_not_join_an_isr(make_ineligible: Any, epoch: int) -> None:
     isr = ((0, epoch_of(cluster, 0)), (1, -1), (2, epoch))
     change = c.IsrChange(now.topic_id, 0, now.leader_epoch, now.partition_epoch, isr)
     assert cluster.do(c.AlterPartitions(0, epoch_of(cluster, 0), (change,)))["partitions"] == [{"error": 107}]
-    assert found(cluster) == now
+    # Unlike Kafka, YAKt voids a request that it could grant later; see test_late_requests.py.
+    assert (found(cluster).isr, found(cluster).leader_epoch) == (now.isr, now.leader_epoch)
 
 
 def test_a_leadership_that_an_isr_change_ends_is_told_as_that() -> None:

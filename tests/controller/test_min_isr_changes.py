@@ -120,6 +120,15 @@ def test_a_leader_makes_no_replica_eligible_until_it_has_applied_a_rise(rise, fa
     assert partition(cluster).elr == (12, 13)
 
 
+def test_a_shrink_that_has_to_wait_raises_the_partition_epoch_only_if_it_also_adds_a_member():
+    cluster = with_kafka_leader(ENABLE_ELR)
+    assert request_isr(cluster, 21, 12) == [0]
+    do(cluster, f"CONFIG SET topic/t {MIN_ISR}=3")
+    epoch = partition(cluster).partition_epoch
+    assert (request_isr(cluster, 21), partition(cluster).partition_epoch) == ([INELIGIBLE_REPLICA], epoch)
+    assert (request_isr(cluster, 21, 13), partition(cluster).partition_epoch) == ([INELIGIBLE_REPLICA], epoch + 1)
+
+
 def test_an_isr_change_that_makes_nobody_eligible_never_waits():
     cluster = with_kafka_leader(ENABLE_ELR, f"CONFIG SET broker/ {MIN_ISR}=2", f"CONFIG SET topic/u {MIN_ISR}=3")
     assert request_isr(cluster, 21, topics="u") == [0]

@@ -86,6 +86,7 @@ def test_configs_go_back_to_their_default(cluster: Cluster) -> None:
         ),
         ({"leader": 1}, "is now led by broker 1"),
         ({"leader": 3}, "is now at leader epoch 1"),
+        ({}, "is now at partition epoch 1, with the same leader and ISR"),
         ({"isr": (2,), "leader": 2}, "is now led by broker 2"),
     ],
 )

@@ -3,6 +3,8 @@
 from collections.abc import Iterable
 from typing import Any
 
+from msgspec.structs import replace
+
 from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.describe import config_value, quota_value
 from yakt.image.tables import Change
@@ -163,6 +165,8 @@ def _partition(change: Change) -> str:
         said.append(f"{who} outside the in-sync replicas of {name} may lead it (ELR)")
     if not said and row.leader_epoch != old.leader_epoch:
         said.append(f"{name} is now at leader epoch {row.leader_epoch}")
+    if not said and row == replace(old, partition_epoch=old.partition_epoch + 1, offset=row.offset):
+        said.append(f"{name} is now at partition epoch {row.partition_epoch}, with the same leader and ISR")
     return "; ".join(said) or f"{name} was changed"
 
 

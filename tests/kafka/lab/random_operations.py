@@ -5,7 +5,8 @@
 Kafka's part is RandomOperations.java, which runs the classes of Kafka's controller in a JVM, without log and network.
 
 YAKt keeps the ELR of offline partitions when min.insync.replicas changes, and its unclean elections avoid replicas that
-are being added. Both are turned off here, because they would end most comparisons early.
+are being added. It also raises the partition epoch when it refuses a new member of an ISR. All three are turned off
+here, because they would end most comparisons early.
 
 Long runs meet differences that are meant to be:
 
@@ -34,7 +35,7 @@ import attrs
 import msgspec
 
 from tests.controller.cluster import SETTINGS, Cluster
-from yakt.controller import eligible_leaders, leader_election
+from yakt.controller import eligible_leaders, leader_election, partitions
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid
 from yakt.lab.dev.releases import TRIED, Release, find_release
@@ -115,6 +116,7 @@ def unclean_elections_as_in_kafka():
 
 @unclean_elections_as_in_kafka()
 @patch.object(eligible_leaders, "KEPT_MAX", 0)
+@patch.object(partitions, "_is_late_copy_harmful", lambda *_: False)
 def compare(told: Iterable[Step]) -> Comparison:
     """Do the same with YAKt's controller until something differs."""
     settings = attrs.evolve(
