@@ -110,6 +110,13 @@ def test_another_data_directory_is_noticed(store, tmp_path, place):
         store.files.system.keep_lock()
 
 
+@pytest.mark.parametrize("place", PLACES)
+def test_another_data_directory_is_not_taken_for_a_full_disk(store, tmp_path, place):
+    swap(tmp_path, place)
+    with pytest.raises(DirectoryReplacedError):
+        why_no_room(store.files.system)
+
+
 def test_a_vote_that_meets_another_log_directory_says_so(store, tmp_path):
     swap(tmp_path, PLACES[2])
     with pytest.raises(StorageError, match="another data directory was mounted"):

@@ -172,6 +172,7 @@ class OsFiles:
             sync_file(handle)
 
     def try_new_file(self, data: bytes) -> None:
+        self.check_not_replaced()  # Otherwise a disk that has just been mounted would be reported as full.
         if self._is_moved():
             raise FileNotFoundError(errno.ENOENT, MOVED)
         with open(self._open_nameless(), "wb") as file:

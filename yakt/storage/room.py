@@ -29,7 +29,7 @@ def can_spare(space: Space, size: int) -> bool:
 def why_no_room(files: FileSystem) -> str | None:
     """Return why the node could not store a vote and records now, or None.
 
-    This function blocks, and may run in any thread.
+    This function blocks, and may run in any thread. Raises StorageError if another data directory has the path.
     """
     try:
         space = files.space()
