@@ -1,5 +1,9 @@
 """A model of the records with acks=1 that one follower of a partition has yet to copy."""
 
+from bisect import bisect_right
+from math import ceil
+from random import Random
+
 import trio
 
 
@@ -29,3 +33,30 @@ class Tail:
         if leader == self.follower:
             self.lost = self.end_at("the old leader") - self.end_at(leader)
             self.follower = None
+
+
+class UnevenTail(Tail):
+    """Bursts of very different sizes arrive every `gap_s` on average. The follower is `behind_s(time)` behind."""
+
+    def __init__(self, follower, seed, gap_s, behind_s):
+        super().__init__(follower)
+        self.behind_s = behind_s
+        self.lost_s = 0
+        self._random = Random(seed)
+        self._gap_s = gap_s
+        self._times = [-1000]
+        self._ends = [0]
+
+    def end_at(self, broker):
+        time = trio.current_time()
+        while self._times[-1] <= time:
+            self._times.append(self._times[-1] + self._random.expovariate(1 / self._gap_s))
+            self._ends.append(self._ends[-1] + ceil(self._random.lognormvariate(3, 1)))
+        if self.follower is not None and broker in (None, self.follower):
+            time -= max(self.behind_s(time), 0)
+        return self._ends[bisect_right(self._times, time) - 1]
+
+    def elect(self, leader):
+        if leader == self.follower:
+            self.lost_s = self.behind_s(trio.current_time())
+        super().elect(leader)

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from tests.ops.brokers.tails import Tail
+from tests.ops.brokers.tails import Tail, UnevenTail
 from tests.ops.reassign.executor.model_cluster import later
 from tests.ops.roll.model_brokers import ModelBrokers, Partition
 from yakt.kafka.client import KafkaError
@@ -85,6 +85,48 @@ async def test_a_steady_lag_is_only_warned_of_where_a_replica_can_be_spared(kafk
     fall_behind(nursery, add(kafka, 11, 12, 13), write_rate=10_000)
     assert await kafka.roll(**OPTIONS) == "finished"
     assert "from broker 12 does not keep up" in capsys.readouterr().err
+
+
+def add_uneven(kafka, count, behind_s, gap_s=1):
+    """Broker 11 follows broker 12. Returns the last tail."""
+    for _ in range(count):
+        partition = add(kafka, 12, 11, 13)
+        partition.tail = UnevenTail(11, len(kafka.partitions), gap_s, behind_s)
+    return partition.tail
+
+
+@pytest.mark.parametrize(("gap_s", "behind_s"), [(1, 4), (1, 20), (20, 8), (60, 20)])
+async def test_a_roll_starts_despite_a_steady_lag_under_uneven_or_rare_writes(kafka, capsys, gap_s, behind_s):
+    add_uneven(kafka, 30, lambda _: behind_s, gap_s)
+    assert await kafka.roll(**OPTIONS, only=frozenset([12])) == "finished"
+    assert "from broker 12 does not keep up" in capsys.readouterr().err
+
+
+async def test_steady_lags_do_not_hide_a_small_partition_that_is_catching_up(kafka):
+    add(kafka, 12, 11, 13).tail = Tail(11, **BACKLOG | {"backlog": 40_000, "write_rate": 10_000})
+    tail = add_uneven(kafka, 1, lambda time: 100 - time / 2)
+    assert await kafka.roll(**OPTIONS, only=frozenset([12])) == "finished"
+    assert (tail.follower, tail.lost_s <= 4) == (None, True)
+
+
+async def test_a_follower_that_recovers_from_an_overload_is_awaited_again(kafka):
+    add(kafka, 12, 11, 13).tail = Tail(11, backlog=150, copy_rate=1)  # This holds up the roll for 150 s.
+    tail = add_uneven(kafka, 3, lambda time: min(25, 25 - (time - 110) / 4), gap_s=0.1)
+    assert await kafka.roll(**OPTIONS, only=frozenset([12])) == "finished"
+    assert (tail.follower, tail.lost_s <= 4) == (None, True)
+
+
+async def test_an_overloaded_follower_whose_log_becomes_unknown_stops_the_roll(kafka, nursery):
+    async def ask_others(broker, *arguments, ask=kafka.ask_broker):
+        if broker == 11:
+            raise KafkaError("no answer")
+        return await ask(broker, *arguments)
+
+    add(kafka, 12, 11, 13).tail = Tail(11, backlog=800, copy_rate=100, write_rate=100)
+    add(kafka, 12, 13).tail = Tail(13, backlog=60, copy_rate=1)
+    later(nursery, 50, lambda: setattr(kafka, "ask_broker", ask_others))
+    assert "cannot be compared" in await kafka.roll(**OPTIONS | {"timeout_s": 100}, only=frozenset([12]))
+    assert kafka.restarted == []
 
 
 async def test_a_backlog_from_the_restart_stops_the_roll_until_the_producers_slow_down(kafka, nursery):

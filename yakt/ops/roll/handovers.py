@@ -2,9 +2,12 @@
 
 from collections.abc import Collection
 
+import trio
+
 from yakt.ops.brokers.admin import Admin, Failure
-from yakt.ops.brokers.catch_up import Handover, Lag, Overloads, describe_overload, find_lags
+from yakt.ops.brokers.catch_up import Handover, Lag, find_lags
 from yakt.ops.brokers.model import some_partitions
+from yakt.ops.brokers.overloads import Overloads, describe_overload
 from yakt.ops.roll.report import Report
 from yakt.ops.roll.rounds import Check
 
@@ -42,7 +45,7 @@ class Handovers:
 
     async def _why_wait(self, check: Check, handovers: Collection[Handover]) -> str | None:
         lags = await find_lags(self._admin, handovers)
-        self._overloads.note(handovers, lags)
+        self._overloads.note(handovers, lags, trio.current_time())
 
         warnings = []
         for handover in sorted(lags, key=lambda handover: handover.name):
@@ -51,7 +54,7 @@ class Handovers:
             if handover.successor is None:
                 # WHATIF allows this only with --except, and no follower may be able to fetch until this restart.
                 warnings.append(f"the restart of broker {handover.leader} can delete uncommitted records of {topic}")
-            elif not self._overloads.is_overloaded(handover):
+            elif isinstance(lags[handover], Failure) or not self._overloads.is_overloaded(handover):
                 return reason
             elif check.has_spare_replica(handover.name):
                 # The roll has not caused this lag, and any other election would lose as much.

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from tests.ops.brokers.tails import Tail
+from tests.ops.brokers.tails import Tail, UnevenTail
 from tests.ops.reassign.executor.model_cluster import DOWN, apply, apply_for, later
 from yakt.kafka.error_codes import ErrorCode
 from yakt.ops.brokers.admin import Failure, Resource
@@ -23,7 +23,7 @@ async def test_an_election_and_the_removal_of_the_leader_wait_for_the_follower(k
 async def test_a_demoted_broker_keeps_a_partition_until_the_preferred_leader_has_caught_up(kafka, path):
     kafka.create("logs", [2, 1])
     kafka.change(*LOGS, leader=1)
-    tail = kafka.tails[LOGS] = Tail(2, backlog=2500, copy_rate=100)
+    tail = kafka.tails[LOGS] = Tail(2, backlog=2500, copy_rate=100, stalled_s=25)
     kafka.plan(path, {}, demote=(1,))
     run = await apply(kafka, path)
     assert (run.status, "has not caught up: run apply again" in run.of("demoted")[0]["msg"]) == (5, True)
@@ -56,6 +56,25 @@ async def test_a_follower_that_was_behind_is_not_elected_when_it_stops_answering
     kafka.plan(path, {LOGS: [2, 1]})
     run = await apply(kafka, path)
     assert (run.status, len(run.of("unelected")), tail.lost) == (5, 1, 0)
+
+
+@pytest.mark.parametrize("target", [[2, 1], [2], None], ids=["election", "move", "demotion"])
+async def test_a_steady_lag_of_unevenly_written_partitions_is_only_warned_of(kafka, path, target):
+    kafka.create("logs", *[[1, 2] if target else [2, 1]] * 30)
+    for number in range(30):
+        kafka.change("logs", number, leader=1)
+        kafka.tails["logs", number] = UnevenTail(2, number, gap_s=1, behind_s=lambda _: 25)
+    kafka.plan(path, dict.fromkeys(kafka.tails, target) if target else {}, demote=() if target else (1,))
+    run = await apply(kafka, path)
+    assert (run.status, "does not keep up" in run.of("warning")[0]["msg"]) == (0, True)
+
+
+@pytest.mark.parametrize(("backlog", "status"), [(200, 0), (2000, 5)])
+async def test_an_election_waits_some_minutes_for_a_follower_that_is_copying(kafka, path, backlog, status):
+    kafka.create("logs", [1, 2])
+    tail = kafka.tails[LOGS] = Tail(2, backlog=backlog, copy_rate=1)
+    kafka.plan(path, {LOGS: [2, 1]})
+    assert ((await apply(kafka, path)).status, tail.lost) == (status, 0)
 
 
 async def test_an_overloaded_broker_can_be_drained_with_a_warning(kafka, path):

@@ -193,6 +193,7 @@ class Application:
         """Elect the preferred leaders that have caught up."""
         partitions = {name_of(entry): seen.partition(entry) for entry in entries}
         reasons = await self._handovers.check_elections(partitions)
+        schedule.prolong_elections(self._handovers.election_progress_at)
         for entry in entries:
             schedule.explain(entry, reasons.get(name_of(entry)))
         failures = await self._admin.elect_preferred(name for name in partitions if name not in reasons)

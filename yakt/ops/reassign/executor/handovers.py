@@ -9,12 +9,14 @@ under min ISR, such as one with a single replica and min.insync.replicas=2.
 """
 
 from collections.abc import Collection, Iterable, Mapping
+from math import inf
 
 import trio
 
 from yakt.ops.brokers.admin import Admin, Failure, PartitionState, Resource
-from yakt.ops.brokers.catch_up import Handover, Lag, Lags, Overloads, describe_overload, find_lags, read_lags
+from yakt.ops.brokers.catch_up import Handover, Lag, Lags, find_lags, read_lags
 from yakt.ops.brokers.model import PartitionName, some_partitions
+from yakt.ops.brokers.overloads import Overloads, describe_overload
 from yakt.ops.reassign.executor.refusals import MIN_ISR
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.executor.rounds import ROUND_S
@@ -25,6 +27,8 @@ UNKNOWN_S = 10.0
 """How long to wait for logs or configs that cannot be read. A plan may be meant to drain a silent broker."""
 STUCK_S = 150.0
 """How long a move is held back while its high watermark stands still. That is enough for a follower to restart."""
+COPYING_MAX_S = 600.0
+"""For how long an election is worth waiting for because its follower is copying. Finding an overload takes minutes."""
 IN_FLIGHT_MAX = 1000
 """The most uncommitted records that are put down to writes with acks=all, which leave about one batch per producer."""
 _UNKNOWN_MIN_ISR = 2
@@ -37,6 +41,9 @@ class Handovers:
     """The checks of one run. They return a reason for each partition that has to wait, and print their own warnings."""
 
     def __init__(self, admin: Admin, report: Report) -> None:
+        self.election_progress_at = -inf
+        """When a follower was last seen to copy while its election was held back."""
+        self._held_since: dict[Handover, float] = {}
         self._admin = admin
         self._report = report
         self._overloads = Overloads()
@@ -54,7 +61,16 @@ class Handovers:
     async def check_elections(self, partitions: Mapping[PartitionName, PartitionState]) -> dict[PartitionName, str]:
         """Check the elections of these partitions' preferred leaders."""
         online = {name: state for name, state in partitions.items() if state.leader >= 0}
-        return await self._check([Handover(name, state.leader, state.replicas[0]) for name, state in online.items()])
+        handovers = [Handover(name, state.leader, state.replicas[0]) for name, state in online.items()]
+        reasons = await self._check(handovers)
+
+        for handover in handovers:
+            if handover.name in reasons and handover in self._last_progress:
+                _, copied_at = self._last_progress[handover]
+                held_since = self._held_since.setdefault(handover, copied_at)
+                if copied_at - held_since < COPYING_MAX_S:
+                    self.election_progress_at = max(self.election_progress_at, copied_at)
+        return reasons
 
     async def check_moves(self, entries: Iterable[Entry], seen: Observation) -> dict[PartitionName, str]:
         """Check moves that are about to start."""
@@ -151,7 +167,7 @@ class Handovers:
     async def _check(self, handovers: Collection[Handover]) -> dict[PartitionName, str]:
         asked_at = trio.current_time()
         lags = await find_lags(self._admin, handovers)
-        self._overloads.note(handovers, lags)
+        self._overloads.note(handovers, lags, trio.current_time())
 
         reasons = {}
         for handover in handovers:

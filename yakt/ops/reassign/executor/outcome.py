@@ -59,6 +59,7 @@ async def _check_demoted(admin: Admin, plan: Plan, report: Report, handovers: Ha
             break
         held = await handovers.check_elections({name: led[name] for name in electable})
         declined = not_needed(await admin.elect_preferred(name for name in electable if name not in held))
+        deadline = max(deadline, handovers.election_progress_at + SETTLE_S)
         await trio.sleep(ROUND_S)
     also_demoted = {led[name].replicas[0] for name in declined.intersection(electable)}
     successors = {name: others - also_demoted for name, others in successors.items()}

@@ -82,7 +82,7 @@ class Schedule:
         self._settling_since: dict[PartitionName, float] = {}
         self._unelected: set[PartitionName] = set()
         self._accepted: set[PartitionName] = set()
-        self._all_moved_at: float | None = None
+        self._electing_since: float | None = None
         self._reasons: dict[PartitionName, str] = {}
         self._rows: list[Row] = []
         self.running: dict[PartitionName, Entry] = {}
@@ -150,8 +150,8 @@ class Schedule:
             self._without_disk_since.clear()
         for entry in waiting:
             self._try_to_start(entry, seen, window, now, step)
-        if not self.remaining and self._all_moved_at is None:
-            self._all_moved_at = now
+        if not self.remaining and self._electing_since is None:
+            self._electing_since = now
         self._watched = self._take_from_lanes()
         self._last_step_at = now
         return step
@@ -170,6 +170,11 @@ class Schedule:
                 self.skip(entry, f"Kafka has refused it with {failure}; {advice}")
             else:
                 self.skip(entry, f"Kafka has refused it with {failure}")
+
+    def prolong_elections(self, progress_at: float) -> None:
+        """Count `ELECTION_S` from this time, at which an election has come closer, unless the last move is later."""
+        if self._electing_since is not None:
+            self._electing_since = max(self._electing_since, progress_at)
 
     def accept_leaders(self, names: Iterable[PartitionName]) -> None:
         """Stop waiting for the preferred leaders of partitions that the controller says need no election."""
@@ -245,7 +250,7 @@ class Schedule:
         if partition.leader == preferred or name in self._accepted or (entry.was and entry.was[0] == preferred):
             return
         is_alive = preferred in seen.metadata.brokers
-        if self._all_moved_at is not None and (not is_alive or now - self._all_moved_at >= ELECTION_S):
+        if self._electing_since is not None and (not is_alive or now - self._electing_since >= ELECTION_S):
             why = "could not be elected" if is_alive else "is not alive"
             reason = f"its preferred leader, broker {preferred}, {why}: run apply again when that broker is in sync"
             self._rows.append(row_about("unelected", entry, reason))
