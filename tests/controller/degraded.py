@@ -30,6 +30,8 @@ class Fleet(World):
     """
 
     def __init__(self, count=3, seed=0, *, on=tuple(Sign), has_elr=False, least=2, hidden=(), **settings):
+        self.applied_offsets = {}
+        """For each broker that does not fetch metadata, the last offset that it got."""
         super().__init__(
             count,
             seed,
@@ -45,6 +47,11 @@ class Fleet(World):
         for broker_id in hidden:
             self.answer(self.brokers[broker_id], UNKNOWN)
         self.run(3)
+
+    def heartbeat_of(self, broker):
+        if broker.id not in self.applied_offsets:
+            return super().heartbeat_of(broker)
+        return c.HeartbeatBroker(broker.id, broker.epoch, at=self.applied_offsets[broker.id])
 
     def do(self, line, **options):
         return self.cluster.do(parse(line).command, **options)
@@ -79,6 +86,10 @@ class Fleet(World):
     def fail(self, broker_id, fault):
         """Give a broker a fault, or with None repair it."""
         self.faults[broker_id] = fault
+        if fault in ("disk", "no fetches"):
+            self.applied_offsets.setdefault(broker_id, self.cluster.committed[-1][0])
+        else:
+            self.applied_offsets.pop(broker_id, None)
         self.answer(self.brokers[broker_id], UNKNOWN if fault == "listener" else ACCEPTED)
 
     def restart(self, broker_id):
@@ -87,6 +98,7 @@ class Fleet(World):
         self.do(f"BROKER FENCE {broker_id}")
         broker.host += "x"
         broker.ports = tuple(port + 100 for port in broker.ports)
+        self.applied_offsets.pop(broker_id, None)
         self.start(broker)
         self.fail(broker_id, self.faults.get(broker_id))
 

@@ -79,8 +79,11 @@ class World:
         for broker in brokers:
             broker.connection, broker.is_fetching = broker.connection or object(), True
             self.detector.note_heartbeat(broker.id, broker.epoch, broker.connection, broker.host, self.now)
-            self.cluster.do(HeartbeatBroker(broker.id, broker.epoch))
+            self.cluster.do(self.heartbeat_of(broker))
             self.detector.note_heartbeat(broker.id, broker.epoch, broker.connection, broker.host, self.now)
+
+    def heartbeat_of(self, broker):
+        return HeartbeatBroker(broker.id, broker.epoch)
 
     def answer(self, broker, outcome, ports=None):
         self.answers.update({(broker.host, port): outcome for port in ports or broker.ports})

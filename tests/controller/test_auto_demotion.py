@@ -12,13 +12,10 @@ from yakt.queries.in_words import in_words
 @pytest.mark.parametrize("fault", FAULTS)
 def test_writes_resume_and_the_demotion_ends_a_while_after_the_last_sign(fault):
     fleet = Fleet(has_elr=True)
-    epochs = [row.leader_epoch for row in fleet.rows]
     fleet.fail(0, fault)
     fleet.run(19)
     assert fleet.takes_writes
     assert {0 in row.isr for row in fleet.rows} == {fault == "listener"}
-    if fault == "disk":
-        assert [row.leader_epoch - 1 for row in fleet.rows] == epochs
     fleet.run(20)
     fleet.fail(0, None)
     fleet.run(58)
@@ -161,8 +158,8 @@ def test_a_stalled_broker_also_leaves_the_isrs_of_new_topics():
 def test_a_new_controller_waits_before_it_acts_on_an_inherited_sign():
     fleet = Fleet()
     fleet.do("CONFIG SET broker/0 yakt.demoted=false")
-    fleet.fail(0, "no fetches")
-    fleet.run(15)
+    fleet.fail(0, "disk")
+    fleet.run(17)
     fleet.fail_over()
     fleet.do("CONFIG DELETE broker/0 yakt.demoted")
     fleet.run(QUIET_S - 1)
@@ -197,7 +194,9 @@ def test_a_stalled_broker_leaves_an_isr_only_when_that_is_large_enough(least):
     fleet = Fleet(least=least)
     fleet.do("BROKER FENCE 2")
     fleet.fail(0, "disk")
-    fleet.run(11, replicates=False)
+    fleet.run(10, replicates=False)
+    fleet.change_isr(1, 1)
+    fleet.run(1, replicates=False)
     assert (fleet.rows[0].leader, fleet.rows[0].isr) == (1, (0, 1))
     fleet.change_isr(0, 0, 1, 2)
     fleet.run(REPEAT_S, replicates=False)
@@ -264,7 +263,7 @@ def test_a_broker_whose_probes_are_known_to_be_blocked_does_not_prevent_another_
     fleet.fail(4, "listener")
     fleet.run(15)
     fleet.fail(0, "disk")
-    fleet.run(10)
+    fleet.run(17)
     assert (fleet.ever_shown, fleet.demoted) == ({0, 4}, {0})
 
 
@@ -273,6 +272,8 @@ def test_a_broker_that_was_demoted_by_hand_leaves_the_isrs_when_it_stalls():
     fleet.do("BROKER DEMOTE 0")
     fleet.fail(0, "disk")
     fleet.run(10, replicates=False)
+    fleet.change_isr(1, 1, 2)
+    fleet.run(0.5, replicates=False)
     assert fleet.takes_writes
 
 

@@ -169,15 +169,15 @@ def test_at_min_isr_only_a_demoted_leader_waits_for_a_catch_up(is_demoted):
     assert fleet.leaders[1] == (0 if is_demoted else 1)
 
 
-@pytest.mark.parametrize("is_stalled", [False, True])
-def test_a_catch_up_outlasts_a_change_of_the_leader_unless_the_new_one_is_degraded(is_stalled):
+@pytest.mark.parametrize("is_degraded", [False, True])
+def test_a_catch_up_outlasts_a_change_of_the_leader_unless_the_new_one_is_degraded(is_degraded):
     fleet = rejoining(is_demoted=False)
     fleet.do("BROKER DEMOTE 2")
     fleet.change_isr(1, 0, 1, 2)
     fleet.do("PARTITION LEADER t:1 to=2")
-    fleet.fail(2, "disk" if is_stalled else None)
+    fleet.fail(2, "listener" if is_degraded else None)
     fleet.run(CATCH_UP_S - 1, replicates=False)
-    assert fleet.leaders[1] == (1 if is_stalled else 2)
+    assert fleet.leaders[1] == (1 if is_degraded else 2)
     fleet.run(1 + REPEAT_S, replicates=False)
     assert fleet.leaders[1] == 1
 
@@ -195,8 +195,12 @@ def test_the_operator_is_told_to_wait_for_a_catch_up_but_need_not(line):
 
 def test_a_leader_that_stops_serving_does_not_wait_for_a_catch_up():
     fleet = rejoining(on=("stalled",))
+    fleet.change_isr(2, 0, 2)
+    fleet.do("PARTITION LEADER t:2 to=2")
     fleet.fail(0, "disk")
     fleet.run(10, replicates=False)
+    fleet.change_isr(2, 2)
+    fleet.run(0.5, replicates=False)
     assert fleet.leaders[1] == 1
 
 

@@ -68,6 +68,7 @@ EXAMPLES: list[Record] = [
     image_hash_record(ImageHashTag(2, 300, 0xFEDCBA9876543210)),
     state_record(ROWS),
     state_record(StateTag(evidence=(BrokerEvidence(11, ("SSL",), (12,)),))),
+    state_record(StateTag(evidence=(BrokerEvidence(11, has_stopped_copying=True),))),
 ]
 
 
@@ -101,7 +102,7 @@ def test_the_header_of_a_backup_is_that_of_the_spec() -> None:
 
 
 def test_what_the_examples_say() -> None:
-    topic, request, broker, hashed, state, _ = map(decode, QUOTED)
+    topic, request, broker, hashed, state, *_ = map(decode, QUOTED)
     assert origin_tag_of(topic) == OriginTag(4)
     assert origin_tag_of(request) == REQUEST
     assert isinstance(broker, RegisterBrokerRecord)

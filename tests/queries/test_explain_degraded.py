@@ -5,6 +5,7 @@ import re
 import pytest
 
 from tests.controller.degraded import FAULTS, Fleet
+from yakt.queries.degraded import degraded_reasons
 
 
 def suggested(fleet, subject):
@@ -72,3 +73,16 @@ def test_a_leader_is_not_blamed_when_both_followers_hang():
     assert re.findall(r"EXPLAIN broker/(\d)", fleet.explain("t:0")) == ["1", "2"]
     assert "cut off" not in fleet.explain("broker/0")
     assert "other brokers show signs too" in fleet.explain("broker/1")
+
+
+def test_no_advice_moves_the_leaderships_of_a_stalled_broker_that_may_still_serve():
+    fleet = Fleet()
+    fleet.do("PARTITION LEADER t:1 to=0")
+    fleet.fail(0, "no fetches")
+    fleet.run(20)
+    for subject in ("broker/0", "t:0", "t:1"):
+        assert "kill its process" in fleet.explain(subject)
+    for subject in ("broker/0", "broker/1", "t:0", "t:1"):
+        assert not re.search("BROKER DEMOTE|PARTITION (LEADER|ELECT)", fleet.explain(subject))
+    assert "nothing shows that it has stopped copying" in fleet.explain("broker/0")
+    assert "a demotion would lose records" in next(degraded_reasons(fleet.cluster.follower)).text

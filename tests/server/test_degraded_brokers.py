@@ -61,9 +61,13 @@ async def test_a_degraded_broker_is_reported_at_a_follower_demoted_and_promoted(
                 await run_until(f"EXPLAIN broker/{broker.id}", "Crash detection works for it, at ports")
             assert 'yakt_crash_detection_brokers{state="covered"} 3.0' in metrics_of(leader)
             await ok(follower, "TOPIC CREATE t assignment=[[11,12,13]]")
+            await ok(follower, "TOPIC CREATE followed assignment=[[12,13,11]]")
 
             if sign == "stalled":
                 del fetching[0]
+                await run_until("HEALTH", "it may still serve")
+                sender = f"broker=12 epoch={brokers[1].epoch} leader-epoch=0"
+                await ok(follower, f"PARTITION ISR followed:0 isr=[12,13] {sender}")
             else:
                 brokers[0].refuse()
             await run_until("TOPIC SHOW t", "'leader': 12")

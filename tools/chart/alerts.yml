@@ -255,8 +255,8 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: broker {{ $labels.broker }} sends heartbeats, but is {{ $labels.sign }}."
           description: >-
-            Unless it is demoted, its partitions may take no writes. `yakt explain broker/ID` says what to check, and what
-            a demotion would cost.
+            Its partitions may take no writes. Run `yakt explain broker/ID` before you demote it: if it still serves, a
+            demotion loses records with acks=1.
 
       - alert: YaktBrokersFenced
         expr: max by (job) (yakt_brokers{state="fenced"}) > 0

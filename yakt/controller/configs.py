@@ -213,7 +213,7 @@ def _change(
 
     # A demotion is stored as a config, so that Kafka's tools can set it. It must then move the broker's leaderships.
     if is_broker and (demoted := given.get(DEMOTED)) is not None:
-        return demotion.with_config(decision, name, demoted, context)
+        return demotion.with_config(state, decision, name, demoted, context)
     return decision
 
 

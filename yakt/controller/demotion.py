@@ -6,12 +6,13 @@ while the broker is demoted. The job looks only at the present state, so it also
 since, and what a previous controller has left undone.
 
 Deposing a live leader deletes the records with acks=1 that only this leader has. So the job skips the partitions whose
-followers may be catching up (`catch_up`), and turns to an eligible replica outside the ISR only while the broker shows
-an enabled sign. Neither limit applies to the first pass (JobKind.DEMOTE), because the operator has asked for it, or the
-broker has just stopped serving. BROKER DEMOTE makes that pass in its own decision, so that it can count the changes.
+followers may be catching up (`catch_up`), leaves a leader that may serve without getting metadata, and turns to an
+eligible replica outside the ISR only while `auto_demotion` has a cause. No such limit applies to the first pass
+(JobKind.DEMOTE), because the operator has asked for it, or the broker has just stopped serving. BROKER DEMOTE makes
+that pass in its own decision, so that it can count the changes.
 
-A stalled or dropped broker is of no use as a follower either, and its leaders would wait for it until
-replica.lag.time.max.ms has passed. So the job also removes it from the ISRs, if it is the only broker at fault.
+With the cause *stalled* or *dropped*, the broker is of no use as a follower either, and its leaders would wait for it
+until replica.lag.time.max.ms has passed. So the job also removes it from the ISRs, if it is the only broker at fault.
 """
 
 from collections.abc import Iterable, Iterator
@@ -22,7 +23,7 @@ from yakt.controller.leader_election import ElectionType, PartitionTarget
 from yakt.controller.partition_change import PartitionChangeBuilder, without
 from yakt.controller.partition_jobs import PIECE_PARTITIONS, JobKind, PartitionJob
 from yakt.controller.warnings import add_warning
-from yakt.image.demotion import demotion_of, is_demoted, signs_of
+from yakt.image.demotion import demotion_of, is_demoted, may_serve_while_stalled, signs_of
 from yakt.image.lookups import find_broker
 from yakt.image.min_isr import Minimums
 from yakt.image.state import State
@@ -60,15 +61,22 @@ def demote(state: State, command: DemoteBroker, context: DecisionContext) -> Dec
             if changes:
                 yield changes
         pairs.update(moved=moved, staying=staying)
-        add_warning(pairs, _costs(broker_id, before, staying, out_of_sync))
+        add_warning(pairs, _costs(state, broker_id, before, staying, out_of_sync))
         if staying:
             pairs["hint"] = f"PARTITION LIST leader={broker_id}"
 
     return Decision(decide(), pairs, may_split=True, is_bulk=True)
 
 
-def _costs(broker_id: int, before: Demotion | None, staying: int = 0, out_of_sync: int = 0) -> Iterator[str]:
+def _costs(
+    state: State, broker_id: int, before: Demotion | None, staying: int = 0, out_of_sync: int = 0
+) -> Iterator[str]:
     yield f"Records with acks=1 that only broker {broker_id} has are lost whenever a leadership moves, now or later."
+    if may_serve_while_stalled(state, broker_id):
+        yield (
+            f"Broker {broker_id} is stalled, so it does not learn of a demotion, and can go on acknowledging such "
+            "records: kill its process."
+        )
     if out_of_sync:
         yield (
             f"In {out_of_sync} of the partitions, an eligible replica from outside the ISR takes over. If that replica "
@@ -93,7 +101,7 @@ def promote(state: State, command: PromoteBroker, context: DecisionContext) -> D
     pairs: Pairs = {}
     if (signs := signs_of(state, broker_id)) is not None:
         sentences = [f"Broker {broker_id} is still {' and '.join(signs.names)}, so it may not serve what it leads."]
-        if not context.settings.demote_brokers_on.isdisjoint(signs.names):
+        if context.demoter.enabled_signs(broker_id):
             sentences.append(f"It is demoted again, unless you type CONFIG SET broker/{broker_id} {DEMOTED}=false.")
         add_warning(pairs, sentences)
     elif state.brokers.get(broker_id) is not None:
@@ -101,7 +109,7 @@ def promote(state: State, command: PromoteBroker, context: DecisionContext) -> D
     return Decision([ConfigRecord(BROKER_CONFIG, str(broker_id), DEMOTED, None)], pairs)
 
 
-def with_config(decision: Decision, name: str, text: str, context: DecisionContext) -> Decision:
+def with_config(state: State, decision: Decision, name: str, text: str, context: DecisionContext) -> Decision:
     """Complete a decision that sets `yakt.demoted` to `text`, for the broker `name` or for all ("")."""
     demotion = parse_demotion(text)
     if not name or name != str(int(name)):
@@ -109,7 +117,7 @@ def with_config(decision: Decision, name: str, text: str, context: DecisionConte
     elif demotion is None:
         add_warning(decision.pairs, [f"This value of {DEMOTED} demotes nobody: choose true, auto or false."])
     elif demotion is not Demotion.FORBIDDEN:
-        add_warning(decision.pairs, _costs(int(name), None))
+        add_warning(decision.pairs, _costs(state, int(name), None))
         decision.when_written(lambda _last_offset: context.demoter.note_demotion(int(name), context.now))
     return decision
 
@@ -128,6 +136,7 @@ def job_changes(
     # Later passes wait for followers that catch up, and go outside the ISR only while the broker does not serve.
     is_first_pass = job.kind is JobKind.DEMOTE
     may_use_elr = is_first_pass or bool(demoter.enabled_signs(broker_id))
+    keeps_leading = demoter.must_keep_leading(broker_id)
 
     for row in rows:
         if not holds(row, broker_id, must_leave_isrs=leaves_isrs):
@@ -136,8 +145,9 @@ def job_changes(
 
         has_successor = len(row.isr) > 1 or (may_use_elr and bool(row.elr))
         may_move_leader = row.leader == broker_id and has_successor
-        if may_move_leader and not is_first_pass and demoter.catch_ups.is_running(row, context.now):
-            # A catch-up ends by time alone, so the next pass must run even if the metadata stays the same.
+        must_wait = not is_first_pass and (keeps_leading or demoter.catch_ups.is_running(row, context.now))
+        if may_move_leader and must_wait:
+            # Either wait can end without a record, so the next pass must run even if the metadata stays the same.
             demoter.last_pass.pop(broker_id, None)
             continue
 

@@ -18,7 +18,7 @@ best `Rank`, and rule 4 prefers them too. All other partitions are not ranked. A
 `demotion` does that by rule 1, once it is safe.
 
 A stuck broker (`downloads`) would not learn that it leads. It ranks as degraded, and even without ranks it is the last
-candidate to replace a leader.
+candidate to replace a leader. If `demote_brokers_on` names that sign, a stalled broker counts as stuck.
 """
 
 from collections.abc import Container, Sequence

@@ -78,6 +78,8 @@ def _elect_preferred(
         return None
     if row.replicas[0] in state.stuck_brokers:
         return None  # It would not learn that it leads.
+    if context.demoter.must_keep_leading(row.leader):
+        return None
     return elect_one(row, builder)
 
 

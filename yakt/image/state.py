@@ -72,7 +72,7 @@ class State(ABC):
     handovers: Rows[int, Handovers]
     """One row with key 0, or none if brokers have reached every leader."""
     stuck_brokers: frozenset[int] = frozenset()
-    """The brokers that cannot fetch the log. This is not stored, so only the active controller's delta has any."""
+    """The brokers that elections avoid because they get no metadata. Only the active controller's delta has any."""
     signs: Rows[int, BrokerSigns]
     """By broker. `yakt.image.demotion.signs_of` leaves out the rows that are out of date."""
     evidence: Rows[int, BrokerEvidence]

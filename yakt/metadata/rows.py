@@ -127,6 +127,8 @@ class BrokerEvidence(msgspec.Struct, frozen=True, gc=False):
     """The names of the broker's listeners that have ever accepted a probe."""
     reporters: tuple[int, ...] = ()
     """Up to two leaders that have dropped the broker from an ISR since it last joined one."""
+    has_stopped_copying: bool = False
+    """Whether, since the broker's last fetch of metadata, a leader has dropped it from a partition that it knew."""
 
 
 class ClosedBroker(msgspec.Struct, gc=False):

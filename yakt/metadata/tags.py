@@ -181,7 +181,9 @@ _HANDOVERS = struct_of(Handovers, silent=ARRAY(INT32), unreachable=ARRAY(INT32),
 _SIGNS = struct_of(
     BrokerSigns, id=INT32, epoch=INT64, is_stalled=BOOL, unreachable_ports=ARRAY(INT32), dropped_by=ARRAY(INT32)
 )
-_EVIDENCE = struct_of(BrokerEvidence, id=INT32, reached=ARRAY(STRING), reporters=ARRAY(INT32))
+_EVIDENCE = struct_of(
+    BrokerEvidence, id=INT32, reached=ARRAY(STRING), reporters=ARRAY(INT32), has_stopped_copying=field(BOOL, tag=0)
+)
 _STATE = struct_of(
     StateTag,
     producers=field(ARRAY(_PRODUCER), tag=0),

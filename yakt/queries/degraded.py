@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from yakt.controller.downloads import Response
-from yakt.image.demotion import degraded_brokers, is_demoted
+from yakt.image.demotion import degraded_brokers, is_demoted, may_serve_while_stalled
 from yakt.image.state import State
 from yakt.metadata.answers import Pairs
 from yakt.metadata.reasons import Reason, ReasonCode
@@ -40,9 +40,17 @@ def describe_signs(signs: BrokerSigns) -> Iterator[Reason]:
 def degraded_reasons(state: State) -> Iterator[Reason]:
     """HEALTH's reasons about degraded brokers."""
     for signs in degraded_brokers(state)[:BROKERS_MAX]:
-        effect = "it is demoted" if is_demoted(state, signs.id) else "the partitions that it leads may take no writes"
+        effect = _effect(state, signs.id)
         for found in describe_signs(signs):
             yield Reason(found.code, f"broker {signs.id} {found.text}; {effect}; see EXPLAIN broker/{signs.id}")
+
+
+def _effect(state: State, broker_id: int) -> str:
+    if is_demoted(state, broker_id):
+        return "it is demoted"
+    if may_serve_while_stalled(state, broker_id):
+        return "it may still serve, and then a demotion would lose records with acks=1"
+    return "the partitions that it leads may take no writes"
 
 
 def describe_stuck(batch: Response) -> str:

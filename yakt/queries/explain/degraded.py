@@ -6,7 +6,14 @@ from itertools import islice
 from yakt.controller.catch_up import CATCH_UP_S
 from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
-from yakt.image.demotion import degraded_brokers, demotion_of, is_demoted, signs_of
+from yakt.image.demotion import (
+    degraded_brokers,
+    demotion_of,
+    is_demoted,
+    may_serve_while_stalled,
+    signs_of,
+    stored_evidence,
+)
 from yakt.image.image import MetadataImage
 from yakt.metadata.demotion import DEMOTED, Demotion, Sign
 from yakt.metadata.records import NO_LEADER
@@ -30,7 +37,9 @@ def of_broker(state: MetadataImage, context: ExplainContext, broker: BrokerRow) 
         yield from _demotion(state, context, broker, has_signs=signs is not None)
     elif signs is not None and context.takes_writes and context.at is None:
         yield from _why_not_demoted(state, context, signs)
-    if signs is not None or is_demoted(state, broker.id):
+    if may_serve_while_stalled(state, broker.id):
+        yield from _sparing(broker.id)
+    elif signs is not None or is_demoted(state, broker.id):
         yield from _leaderships(state, context, broker.id)
 
 
@@ -43,7 +52,9 @@ def of_partition(state: MetadataImage, context: ExplainContext, row: PartitionRo
     degraded = [signs for member in row.replicas if (signs := signs_of(state, member)) is not None]
     for signs in degraded:
         yield from _signs(signs)
-        if signs.id == row.leader:
+        if signs.id == row.leader and may_serve_while_stalled(state, signs.id):
+            yield from _sparing(signs.id)
+        elif signs.id == row.leader:
             yield Finding(f"It leads {row.name}, so writes may fail, even if the replicas seem to be in sync.")
             yield from _remedy(state, context, row)
         yield Lookup(f"EXPLAIN broker/{signs.id}")
@@ -117,6 +128,19 @@ def _demoting(broker_id: int) -> Suggestion:
     )
 
 
+def _sparing(broker_id: int) -> Iterator[Finding]:
+    """What to do about a stalled broker that may still serve."""
+    yield Finding(
+        f"Broker {broker_id} may still serve, so do not move its leaderships while it runs. It would not learn of "
+        "that, and would go on acknowledging records with acks=1 that are then lost."
+    )
+    yield Finding(
+        "Repair its metadata disk or its connection to the controllers. If that takes too long, or if writes fail, "
+        f"check WHATIF DOWN brokers=[{broker_id}] and kill its process. A controlled shutdown would move the "
+        "leaderships first."
+    )
+
+
 def waiting_for_catch_up(broker_id: int) -> Finding:
     """Why a demoted broker that works still leads where another replica is in sync."""
     return Finding(
@@ -182,11 +206,14 @@ def _demotion(state: MetadataImage, context: ExplainContext, broker: BrokerRow, 
 
 def _why_not_demoted(state: MetadataImage, context: ExplainContext, signs: BrokerSigns) -> Iterator[Finding]:
     automatic = [one for one in state.broker_ids() if demotion_of(state, one) is Demotion.AUTOMATIC]
-    if context.settings.demote_brokers_on.isdisjoint(signs.names):
+    enabled = context.settings.demote_brokers_on.intersection(signs.names)
+    if not enabled:
         why = f"demote_brokers_on does not list {' or '.join(signs.names)}"
     elif len(degraded_brokers(state)) > 1:
         why = "other brokers show signs too"
-    elif automatic and context.settings.demote_brokers_on.intersection(signs.names) == {Sign.DROPPED}:
+    elif enabled == {Sign.STALLED} and not stored_evidence(state, signs.id).has_stopped_copying:
+        why = "nothing shows that it has stopped copying records since it stalled"
+    elif automatic and enabled == {Sign.DROPPED}:
         why = f"broker {automatic[0]} already is"
     elif not context.sees_broker_configs:
         return

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from yakt.controller.replaced_disks import emptied_replicas, last_in_sync
 from yakt.controller.topics import is_refused_as_cordoned
-from yakt.image.demotion import is_demoted, signs_of
+from yakt.image.demotion import is_demoted, may_serve_while_stalled, signs_of
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import find_partition, find_topic
@@ -143,7 +143,7 @@ def _leadership(state: MetadataImage, context: ExplainContext, row: PartitionRow
     if row.isr == (row.leader,) and len(row.replicas) > 1 and not set(row.elr).difference(emptied_replicas(row)):
         yield unflushed(row.leader)
     preferred = row.replicas[0]
-    if preferred == row.leader:
+    if preferred == row.leader or may_serve_while_stalled(state, row.leader):
         return
     if is_demoted(state, preferred) or signs_of(state, preferred) is not None:
         if context.sees_brokers and is_demoted(state, preferred):
