@@ -1,17 +1,19 @@
 """Short runs of the model of replication, and tests that the model can fail."""
 
 from argparse import ArgumentTypeError
-from collections import Counter
 from pathlib import Path
 
 import pytest
 
-from tests.controller.model import search
 from tests.controller.model.__main__ import checked_history, main
 from tests.controller.model.bugs import BUGS, planted
 from tests.controller.model.history import parse_history
 from tests.controller.model.losses import Loss
 from tests.controller.model.search import judge, lost_on_kafka, random_history, short_histories, shorten
+from tests.controller.model.single_faults import FAULT_S, SINGLE_FAULTS, Cost, costs_on, histories_with
+from tests.controller.model.controller import YaktController
+from tests.controller.model.kafka_rules import KafkaController
+from tests.controller.model.world import World
 from tests.support.releases import check_out
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -47,7 +49,8 @@ def test_no_short_sequence_of_large_steps_breaks_a_rule(length):
         "replicas=2: stop 11, wait 12, slow 11, start 11, min_isr 1, wait 24",
         "replicas=2: stop 11, wait 12, slow 11, start 11, delay 12, min_isr 1, failover, wait 24",
         "replicas=3: stop 12, stop 13, slow 13, start 13, start 12, demote 12, demote 13, stop 11, promote 13, wait 12",
-        "replicas=3 partitions=3 auto_demotion=1: stop 11, stop 12, demote 13, start 12, start 11, cut 13, wait 44",
+        "replicas=3 partitions=3 auto_demotion=1 on_dropped=1: "
+        "stop 11, stop 12, demote 13, start 12, start 11, cut 13, wait 44",
     ],
 )
 def test_a_second_event_during_a_catch_up_loses_nothing(text):
@@ -71,6 +74,54 @@ def test_random_histories_can_be_replayed_as_printed():
         assert checked_history(str(history)) == history
 
 
+@pytest.mark.parametrize("fault", SINGLE_FAULTS)
+def test_no_single_lasting_fault_costs_more_than_under_kafkas_rules(fault):
+    assert failures(histories_with(fault)) == {}
+
+
+def test_an_outage_is_counted_until_another_leader_takes_writes():
+    history = parse_history(f"replicas=3 auto_demotion=1: block 11!, load {FAULT_S}")
+    assert costs_on(KafkaController, history) == [Cost(0, 0, FAULT_S, FAULT_S)]
+    assert costs_on(YaktController, history) == [Cost(0, 0, 8, 8)]
+
+
+@pytest.mark.parametrize(
+    ("text", "applies"),
+    [
+        ("elr=1: power_off 11", True),
+        ("elr=0: power_off 11", False),
+        ("elr=1 min_isr=1: power_off 11", False),
+        ("elr=1: min_isr 3, power_off 11", False),
+        ("elr=1 unclean=1: power_off 11", True),
+        ("elr=1 unclean=1: stop 13, stop 12, stop 11, start 13", False),
+        ("elr=1: stop 13, power_off 11", True),
+        ("elr=1: kill 13, demote 13, power_off 11", False),
+        ("elr=1: kill 13, fence 13, start 13, power_off 11", True),
+        ("elr=1: kill 13, fence 13, cut 13, start 13, power_off 11", False),
+        ("elr=1: stop 13, wipe 13, power_off 11", True),
+        ("elr=1: stop 13, delay 13, wipe 13, power_off 11", False),
+    ],
+)
+def test_the_promise_applies_under_its_conditions_only(text, applies):
+    history = parse_history(f"{text}, fence 11")
+    world = World(history.setup)
+    world.run(history.steps)
+    assert world.referees[0].elections[0].is_under_promise == applies
+
+
+def test_a_restart_after_a_failed_directory_damages_a_replica_like_a_crash():
+    history = parse_history("replicas=2 elr=1: fail_directory 12, power_off 11")
+    result = judge(history)
+    assert result.violation is None
+    assert result.losses[Loss.POWER, "all"] == lost_on_kafka(history)["all"] > 0
+
+
+def test_a_late_request_breaks_the_promise_only_under_kafkas_rules():
+    history = parse_history(f"replicas=3 elr=1: {STALE}")
+    assert judge(history)[:2] == (None, {})
+    assert lost_on_kafka(history)["all"] > 0
+
+
 EXAMPLES = {
     Loss.FAILED_LEADER: ("replicas=2: slow 12, kill 11", "A leader crashes"),
     Loss.PREFERRED_ELECTION: ("replicas=3: stop 11, start 11, slow 11, wait 24", "preferred leader takes over"),
@@ -82,7 +133,6 @@ EXAMPLES = {
         "skip that wait",
     ),
     Loss.BACKLOG_OVERDUE: (f"replicas=2: {CATCH_UP}, delay 12, wait 72", "still behind after"),
-    Loss.STALE_REQUEST: (f"replicas=2 min_isr=1: {STALE}", "has given it up"),
     Loss.POWER: ("replicas=2 elr=1: kill 12, fence 12, power_off 11", "The last leader loses power"),
     Loss.UNCLEAN: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, start 12", "An [unclean election]"),
     Loss.UNCLEAN_BESIDE_NEW_ID: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, new_id 11", "passes over"),
@@ -91,15 +141,6 @@ EXAMPLES = {
     Loss.ALL_IDS_NEW_BESIDE_INTACT: (
         "replicas=3 elr=1: stop 13, stop 12, stop 11, new_id 12, wipe 11, new_id 13",
         "once all ids are new",
-    ),
-    Loss.AFTER_DEMOTION: ("replicas=3 auto_demotion=1: stall 12, wait 44, stop 11, power_off 13", "after a demotion"),
-    Loss.AFTER_POSTPONING: (
-        "replicas=3: hang 12, stop 11, start 11, wait 72, repair 12, hang 11, wait 72, power_off 12, stop 13",
-        "a postponed preferred election",
-    ),
-    Loss.AFTER_WAITING: (
-        "replicas=2: stop 12, stop 11, new_id 11, write, write, power_off 11, wipe 12",
-        "while a partition waits",
     ),
 }
 """For each loss, a history, and words from its row in the manual."""
@@ -138,45 +179,32 @@ def test_no_periodic_election_chooses_a_follower_that_its_leader_was_forbidden_t
 
 
 @pytest.mark.parametrize(
-    "past",
+    "text",
     [
-        "write",
-        "stop 12, stop 11, new_id 11, new_id 12, wait 120",
-        "demote 11, promote 11, wait 120",
-        f"{CATCH_UP}, wait 24, repair 11, wait 120, elect",
+        "replicas=2: stop 12, stop 11, new_id 11, write, write, power_off 11, wipe 12",
+        "replicas=2: demote 11, cut 11, wait 44, power_off 12",
+        "replicas=3: hang 12, stop 11, start 11, wait 72, repair 12, hang 11, wait 72, power_off 12, stop 13",
     ],
+    ids=["waiting for an old id", "demotion", "postponed election"],
 )
-def test_a_loss_is_not_excused_as_shared_if_kafkas_rules_avoid_it_in_that_history(monkeypatch, past):
-    history = parse_history(f"replicas=2 elr=1: {past}, kill 12, fence 12, power_off 11")
-    assert judge(history).on_kafka["all"] > 0
-    monkeypatch.setattr(search, "lost_on_kafka", lambda history, partition=None: Counter())
-    assert "said to share" in judge(history).violation
-
-
-def test_with_unclean_elections_any_running_replica_with_the_record_counts_as_passed_over():
-    steps = "stop 12, stop 11, wipe 12!, stop 12, stop 13, wipe 13!, new_id 11"
-    result = judge(parse_history(f"replicas=3 min_isr=3 unclean=1: {steps}"))
+def test_outside_the_promise_a_further_fault_can_lose_what_kafkas_rules_keep(text):
+    history = parse_history(text)
+    result = judge(history)
     assert result.violation is None
-    assert result.losses[Loss.ALL_IDS_NEW_BESIDE_INTACT, "all"] == 1
+    assert any(acks == "all" for _, acks in result.losses)
+    assert lost_on_kafka(history)["all"] == 0
 
 
 def test_when_all_ids_are_new_either_choice_of_leader_can_lose_what_the_other_keeps():
     """The controller gets the same requests in both histories, because it cannot see which disk is the empty one."""
     text = "replicas=2 elr=1: kill 11, {} 11, stop 12, {} 12, kill 12, fence 12, fence 11"
     empty_follower = parse_history(text.format("new_id", "wipe"))
-    assert judge(empty_follower).losses[Loss.ALL_IDS_NEW_BESIDE_INTACT, "all"] == 1
+    assert judge(empty_follower).losses[Loss.ALL_IDS_NEW, "all"] == 1
     assert lost_on_kafka(empty_follower)["all"] == 0
 
     empty_leader = parse_history(text.format("wipe", "new_id"))
     assert judge(empty_leader)[:2] == (None, {})
     assert lost_on_kafka(empty_leader)["all"] == 1
-
-
-def test_a_replica_that_has_copied_its_lost_records_again_counts_as_passed_over():
-    steps = "isolate 11, wipe 11, stop 12, wipe 12, wait 4, stop 11, wipe 11!, repair 12, stop 11, new_id 11"
-    result = judge(parse_history(f"replicas=2 elr=1: {steps}"))
-    assert result.violation is None
-    assert result.losses[Loss.ALL_IDS_NEW_BESIDE_INTACT, "all"] == 6
 
 
 def test_an_empty_disk_loses_records_only_under_kafkas_rules():

@@ -3,6 +3,7 @@
 examples:
   python -m tests.controller.model --histories 100000
   python -m tests.controller.model --exhaustive 3
+  python -m tests.controller.model --single-faults
   python -m tests.controller.model --replay 'replicas=2: demote 12, stop 11, slow 11, start 11'
   python -m tests.controller.model --release 561dbd75    # 0.6.0 deposes a leader during a catch-up
 """
@@ -19,9 +20,20 @@ from pathlib import Path
 
 from tests.controller.model.broker import FAULTS
 from tests.controller.model.bugs import BUGS, planted
-from tests.controller.model.history import parse_history
+from tests.controller.model.controller import TICK_S, YaktController
+from tests.controller.model.history import ViolationError, parse_history
+from tests.controller.model.kafka_rules import KafkaController
 from tests.controller.model.losses import Loss
 from tests.controller.model.search import judge, lost_on_kafka, random_history, short_histories, shorten
+from tests.controller.model.single_faults import (
+    FAULT_S,
+    LAGS_S,
+    SINGLE_FAULTS,
+    costs_on,
+    histories_with,
+    recommended_setup,
+    single_fault_history,
+)
 from tests.controller.model.world import World
 
 ROOT = Path(__file__).parents[3]
@@ -35,6 +47,7 @@ def main(arguments):
     kind = parser.add_mutually_exclusive_group()
     kind.add_argument("--histories", type=int, default=2000, metavar="N", help="run N random histories (default: 2000)")
     kind.add_argument("--exhaustive", type=int, metavar="N", help="run all sequences of up to N large steps")
+    kind.add_argument("--single-faults", action="store_true", help="compare each lasting fault with Kafka's rules")
     kind.add_argument("--replay", type=checked_history, metavar="HISTORY", help="trace it, also under Kafka's rules")
     parser.add_argument("--seed", type=int, default=0, help="the seed of the first random history (default: 0)")
     parser.add_argument("--bug", choices=BUGS, metavar="NAME", help="plant a deliberate bug: %(choices)s")
@@ -45,6 +58,8 @@ def main(arguments):
     with planted(options.bug) if options.bug else nullcontext():
         if options.replay:
             return replay(options.replay)
+        if options.single_faults:
+            return compare_single_faults()
         if options.exhaustive:
             return search(short_histories(options.exhaustive))
         return search(map(random_history, range(options.seed, options.seed + options.histories)))
@@ -96,20 +111,49 @@ def replay(history):
     return 1 if result.violation else 0
 
 
+def compare_single_faults():
+    """Print the costs in the usual cluster, and judge each fault in all kinds of cluster."""
+    print(f"One of 3 brokers has a fault for {FAULT_S} s, with min ISR 2 and eligible leader replicas.")
+    print(f"Each partition is sent {FAULT_S // TICK_S} records. Each cell has YAKt / Kafka's rules.")
+    for lag_s in LAGS_S:
+        print(f"\nreplica.lag.time.max.ms={lag_s * 1000}")
+        print_costs(recommended_setup(partitions=3, elr=1, lag_s=lag_s))
+
+    histories = [history for fault in SINGLE_FAULTS for history in histories_with(fault)]
+    failed = 0
+    for history in histories:
+        if violation := judge(history).violation:
+            print(f"FAILED: {violation}: --replay '{history}'")
+            failed += 1
+    print(f"{len(histories)} single faults, {failed} failed, {time.process_time():.0f} CPU seconds")
+    return 1 if failed else 0
+
+
+def print_costs(setup):
+    print(f"{'':34}{'records lost':>24}{'seconds without writes':>24}")
+    print(f"{'':34}" + f"{'acks=all':>12}{'acks=1':>12}" * 2)
+    for fault, description in SINGLE_FAULTS.items():
+        history = single_fault_history(setup, fault, 11)
+        try:
+            on_yakt = costs_on(YaktController, history)
+        except ViolationError as violation:
+            print(f"{description:26}{violation}")
+            continue
+        on_kafka = costs_on(KafkaController, history)
+        for partition, role in enumerate(("leader", "follower")):
+            cells = (f"{ours} / {kafkas}" for ours, kafkas in zip(on_yakt[partition], on_kafka[partition], strict=True))
+            print(f"{description:26}{role:8}" + "".join(f"{cell:>12}" for cell in cells))
+
+
 def search(histories):
     """Judge all histories, and trace the first one that breaks each rule."""
     violations = Counter()
     losses = Counter()
-    replayed = Counter()
-    shared = Counter()
     events = Counter()
     count = 0
     for count, history in enumerate(histories, 1):
         result = judge(history)
         losses.update(result.losses.keys())
-        if result.on_kafka is not None:
-            replayed.update(result.losses.keys())
-            shared.update((loss, acks) for loss, acks in result.losses if result.on_kafka[acks])
         events.update(result.events)
         if violation := result.violation:
             if violation not in violations:
@@ -120,11 +164,10 @@ def search(histories):
             violations[violation] += 1
         if count % 10_000 == 0:
             print(f"{count} histories so far, {violations.total()} failed", flush=True)
-    print("Histories with a loss that the manual lists: all / with min ISR above 1 / of those, on Kafka too")
-    print(f"{'acks=1':>18}{'acks=all':>18}")
+    print("Histories with a loss that the manual lists:")
+    print(f"{'acks=1':>8}{'acks=all':>10}")
     for loss in Loss:
-        cells = [f"{losses[key]}/{replayed[key]}/{shared[key]}" for key in ((loss, "1"), (loss, "all"))]
-        print(f"{cells[0]:>18}{cells[1]:>18}  {loss.description}")
+        print(f"{losses[loss, '1']:8}{losses[loss, 'all']:10}  {loss.description}")
     print("Covered:")
     for name, number in events.items():
         print(f"{number:8}  {name}")

@@ -33,7 +33,8 @@ FAULTS = {
     "isolate": Fault(heartbeats=False, learns=False, sends=False, accepts_probes=False),  # from the controller
     "cut": Fault(serves=False, fetches=False),  # from the other brokers
     "hang": Fault(learns=False, sends=False, appends=False, serves=False, fetches=False),  # all disks
-    "stall": Fault(learns=False),
+    "hang_data": Fault(appends=False, serves=False, fetches=False),
+    "stall": Fault(learns=False),  # the disk with the metadata log
     "block": Fault(appends=False, serves=False, accepts_probes=False),  # its port
     "hide": Fault(accepts_probes=False),
     "delay": Fault(sends=False),
@@ -50,6 +51,8 @@ class Broker:
         """The directory with all replicas. The other one lets the broker outlive a failure of this one."""
         self.other_directory = world.new_uuid()
         self.fault = HEALTHY
+        self.fetched_metadata_at = 0
+        self.accepted_probe_at = 0
         self.clean_epoch = -1
         """The content of the file that proves a clean shutdown."""
         self.copy_in_transit = None
@@ -77,6 +80,7 @@ class Broker:
         if self.epoch is None and not self._register():
             return
         if self.fault.learns:
+            self.fetched_metadata_at = self.world.now
             self.world.controller.note_fetch(self.id)
             # A broker that is starting catches up at once. Some records, such as a failover's, make no new version.
             if self.metadata is None or self.metadata is self.world.versions[-1]:

@@ -45,6 +45,7 @@ class Probes:
 
     def probe(self, broker):
         if broker.incarnation and broker.fault.accepts_probes:
+            broker.accepted_probe_at = broker.world.now
             self.reached.add(broker.id)
             self.failures.pop(broker.id, None)
         elif broker.id in self.reached:

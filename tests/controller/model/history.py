@@ -13,11 +13,14 @@ class Setup(NamedTuple):
     replicas: int = 3
     min_isr: int = 2
     partitions: int = 1
-    """The sign `dropped` needs several leaders, so it is enabled only with several partitions."""
     elr: int = 0
     unclean: int = 0
     auto_demotion: int = 0
+    on_dropped: int = 0
+    """Whether `demote_brokers_on` also has `dropped`. That sign needs three partitions."""
     preferred_interval_s: int = 20
+    lag_s: int = 30
+    """The brokers' replica.lag.time.max.ms."""
 
     @property
     def broker_ids(self):
@@ -31,7 +34,7 @@ class Setup(NamedTuple):
     @property
     def enabled_signs(self):
         signs = ["stalled", "unreachable"]
-        if self.partitions > 1:
+        if self.on_dropped:
             signs.append("dropped")
         return frozenset(signs if self.auto_demotion else ())
 
@@ -55,10 +58,6 @@ class Step(NamedTuple):
 class History(NamedTuple):
     setup: Setup
     steps: tuple[Step, ...]
-
-    @property
-    def lowest_min_isr(self):
-        return min([self.setup.min_isr, *(step.number for step in self.steps if step.name == "min_isr")])
 
     def __str__(self):
         given = [(name, value) for name, value in self.setup._asdict().items() if value != Setup._field_defaults[name]]

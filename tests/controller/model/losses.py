@@ -3,11 +3,14 @@
 Each record stands for both kinds of producer. It is acknowledged for acks=1 when a leader appends it, and for acks=all
 when a high watermark passes it. It is lost if a broker starts to lead in a later epoch without it.
 
+While the `promise` applies, nothing excuses the loss of a record with acks=all. Outside it, such a loss needs an
+unclean election, or a replica that was entitled to lead and had lost that very record with its power or its disk.
+
 A *tail* is what the next leader has not copied. A *backlog* is a tail that was written under min ISR, while that
 replica was outside the ISR. The controller's own elections must wait for a backlog.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from enum import Enum
 from typing import NamedTuple
 
@@ -25,23 +28,19 @@ class Loss(Enum):
     BACKLOG_AT_DEMOTE = False, "a backlog, at a demotion by command"
     BACKLOG_AT_SIGN = False, "a backlog, because the leader shows a sign"
     BACKLOG_OVERDUE = True, "a backlog, after 50 s in which the leader could not drop the follower"
-    STALE_REQUEST = True, "a request that the leader had given up added the next leader to the ISR"
     POWER = True, "the last leader lost power"
     UNCLEAN = True, "an unclean election"
     UNCLEAN_BESIDE_NEW_ID = False, "an unclean election passed over a replica with a new id"
     LOST_DISKS = True, "the replicas that were last in sync lost their records, so the operator elected another"
     ALL_IDS_NEW = True, "all replicas have new ids, and the last one in sync lost records"
     ALL_IDS_NEW_BESIDE_INTACT = False, "all replicas have new ids, and an intact eligible one was passed over"
-    AFTER_DEMOTION = False, "a demotion had changed which replicas a later fault hit"
-    AFTER_POSTPONING = False, "a postponed periodic election had changed which replicas a later fault hit"
-    AFTER_WAITING = False, "a further fault came while a replica with a new id was not elected"
 
     def __init__(self, is_shared, description):
         self.is_shared = is_shared
         self.description = description
 
 
-class Promise(NamedTuple):
+class Ack(NamedTuple):
     """An acknowledgement."""
 
     record: tuple
@@ -49,12 +48,10 @@ class Promise(NamedTuple):
     leader_epoch: int
     backlog_of: tuple = ()
     """The followers that were outside an ISR under min ISR. They can rejoin it without the record."""
-    isr: tuple = ()
-    """With acks=all, the ISR that the leader knew."""
 
 
 class Ledger:
-    """What was promised and what really happened in one partition, whichever controller it has."""
+    """What was acknowledged and what really happened in one partition, whichever controller it has."""
 
     def __init__(self):
         self.appended = []
@@ -63,10 +60,8 @@ class Ledger:
         """By leader epoch, the records with which the leader started."""
         self.destroyed = defaultdict(set)
         """By broker, the records that it lost with its power or its disk."""
-        self.is_after_bar = False
-        """Whether a new directory id has kept a running replica from leading since the ISR was last full."""
-        self.destroyed_after_bar = set()
-        """The records of which a copy was destroyed at such a time. Kafka's earlier election may have saved them."""
+        self.outage_s = Counter()
+        """By acks, the time under load in which no record was acknowledged."""
 
     def note_leader(self, leader):
         self.first_logs[leader.row.leader_epoch] = set(leader.log)
@@ -74,71 +69,78 @@ class Ledger:
     def note_appended(self, leader):
         row = leader.row
         absent = tuple(one for one in row.replicas if one not in row.isr) if leader.is_under_min_isr else ()
-        self.appended.append(Promise(leader.log[-1], "1", row.leader_epoch, absent))
+        self.appended.append(Ack(leader.log[-1], "1", row.leader_epoch, absent))
 
     def note_committed(self, leader, records):
         for record in records:
-            self.committed.setdefault(record, Promise(record, "all", leader.row.leader_epoch, isr=leader.row.isr))
+            self.committed.setdefault(record, Ack(record, "all", leader.row.leader_epoch))
 
     def note_destroyed(self, broker_id, records):
         self.destroyed[broker_id].update(records)
-        if self.is_after_bar:
-            self.destroyed_after_bar.update(records)
 
-    def broken_promises(self):
-        """Yield each broken promise, with the leader epochs from the last leader that kept it to the next leader."""
+    def note_attempt(self, serial, seconds):
+        """Producers have tried for this long to write the record with this serial number."""
+        copies = [ack.record for ack in self.appended if ack.record[1] == serial]
+        if not copies:
+            self.outage_s["1"] += seconds
+        if self.committed.keys().isdisjoint(copies):
+            self.outage_s["all"] += seconds
+
+    def count_lost(self):
+        """The number of lost records, by acks."""
+        return Counter(ack.acks for ack, _ in self.lost_acks())
+
+    def lost_acks(self):
+        """Yield the `Ack` of each lost record, with the epochs from the last leader that kept it to the next leader."""
         first_logs = sorted(self.first_logs.items())
-        for promise in (*self.committed.values(), *self.appended):
-            kept_in = promise.leader_epoch
+        for ack in (*self.committed.values(), *self.appended):
+            kept_in = ack.leader_epoch
             for epoch, log in first_logs:
                 if epoch <= kept_in:
                     continue
-                if promise.record not in log:
-                    yield promise, range(kept_in + 1, epoch + 1)
+                if ack.record not in log:
+                    yield ack, range(kept_in + 1, epoch + 1)
                     break
                 kept_in = epoch
 
 
 def find_losses(ledger, elections):
-    """Yield each broken promise after its `Loss`. Raises ViolationError if the manual does not admit one."""
-    for promise, epochs in ledger.broken_promises():
+    """Yield the `Ack` of each lost record after its `Loss`. Raises ViolationError if the manual admits no such loss."""
+    for ack, epochs in ledger.lost_acks():
         # There are several elections if a broker was elected, but never started to lead.
-        suspects = (election for election in elections if election.leader_epoch in epochs)
-        causes = (_explain(promise, one, ledger.destroyed) for one in suspects)
+        suspects = [election for election in elections if election.leader_epoch in epochs]
+        if ack.acks == "all" and all(election.is_under_promise for election in suspects):
+            raise ViolationError("the promise is broken: a record with acks=all was lost")
+        causes = (_explain(ack, one, ledger.destroyed) for one in suspects)
         loss = next(filter(None, causes), None)
-        if loss is None and promise.acks == "all":
+        if loss is None and ack.acks == "all":
             raise ViolationError("a clean election lost a record with acks=all")
         if loss is None:
             raise ViolationError("a live leader was replaced before its follower had caught up, which lost acks=1")
-        yield loss, promise
+        yield loss, ack
 
 
-def _explain(promise, election, destroyed):
-    was_destroyed = promise.record in destroyed[election.leader]
+def _explain(ack, election, destroyed):
+    was_destroyed = ack.record in destroyed[election.leader]
     claim = election.claim
     if claim is Claim.UNCLEAN:
         return Loss.UNCLEAN_BESIDE_NEW_ID if election.passed_over else Loss.UNCLEAN
-    if claim is Claim.NAMED and (
-        was_destroyed or any(promise.record in destroyed[one] for one in election.passed_over)
-    ):
+    if claim is Claim.NAMED and (was_destroyed or any(ack.record in destroyed[one] for one in election.passed_over)):
         return Loss.LOST_DISKS
     if claim is Claim.LAST_LEADER and was_destroyed:
         return Loss.POWER
     if claim is Claim.ALL_IDS_NEW and was_destroyed:
-        has_intact = any(promise.record not in destroyed[one] for one in election.passed_over)
-        has_intact |= promise.record in election.barred_records
+        has_intact = any(ack.record not in destroyed[one] for one in election.passed_over)
         return Loss.ALL_IDS_NEW_BESIDE_INTACT if has_intact else Loss.ALL_IDS_NEW
-    if promise.acks == "1":
-        return _explain_tail(promise, election)
-    return Loss.STALE_REQUEST if election.joined_by_stale_request and election.leader not in promise.isr else None
+    return _explain_tail(ack, election) if ack.acks == "1" else None
 
 
-def _explain_tail(promise, election):
+def _explain_tail(ack, election):
     """Any election can lose what an in-sync follower has not fetched yet. A backlog has no such bound."""
     cause = election.cause
     if cause is Cause.FAILURE:
         return Loss.FAILED_LEADER
-    if election.leader not in promise.backlog_of:
+    if election.leader not in ack.backlog_of:
         return Loss.PREFERRED_ELECTION if cause in (Cause.PERIODIC, Cause.ELECT_COMMAND) else Loss.DEMOTED_LEADER
     if cause is Cause.ELECT_COMMAND:
         return Loss.BACKLOG_AT_ELECT

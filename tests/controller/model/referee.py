@@ -2,13 +2,14 @@
 
 The referee keeps its own account of the eligible replicas, the last leader and the new directory ids, so a mistake in
 the controller's account cannot excuse itself. The referee does believe the ISR: a wrong one shows as a lost record.
-It also believes fencings and signs, so it does not notice if the controller briefly suspects a healthy broker.
+It also believes fencings. `sign_referee` judges the signs.
 """
 
 from enum import Enum, auto
 from typing import NamedTuple
 
 from tests.controller.model.history import ViolationError
+from tests.controller.model.promise import Promise
 from yakt.metadata import commands as c
 from yakt.metadata.directories import LOST, UNASSIGNED
 from yakt.metadata.entities import Entity
@@ -54,9 +55,7 @@ class Election(NamedTuple):
     """Whether the new leader had its time to catch up, but a fault or a new leader epoch has kept it in the ISR."""
     is_wait_waived: bool
     """Whether the old leader shows a sign, and the new one joined the ISR under another controller or leader."""
-    joined_by_stale_request: bool
-    barred_records: set
-    """The records of the running replicas with new ids that Kafka could have elected instead."""
+    is_under_promise: bool
 
 
 class Referee:
@@ -71,8 +70,7 @@ class Referee:
         self.registered = {one: broker.directory for one, broker in world.brokers.items()}
         self.joined_at = dict.fromkeys(row.isr, world.now)
         self.joined_under = dict.fromkeys(row.isr, (world.controller.epoch, row.leader))
-        self.stale_joins = set()
-        """The replicas that were last added to the ISR by a request for which the leader no longer waited."""
+        self.promise = Promise(world.setup)
         self.leader_hindered_at = -1
         self.elections = []
         self.needed_operator = False
@@ -88,8 +86,10 @@ class Referee:
 
     def note_operation(self, rows, command):
         before, after = self.world.versions[-2:]
-        if before.min_isr != after.min_isr and self.row.leader != NO_LEADER:
-            self.eligible.clear()
+        if before.min_isr != after.min_isr:
+            self.promise.void()
+            if self.row.leader != NO_LEADER:
+                self.eligible.clear()
         if isinstance(command, c.AssignDirectories) and any(one[1:] == self.row.key for one in command.assigned):
             self.unreported.discard(command.broker)
             self._trust_in_sync()
@@ -102,20 +102,16 @@ class Referee:
                 self.new_ids.add(command.id)
                 self.unreported.add(command.id)
         self._trust_in_sync()
-        self._note_bar(after.active.keys())
+        self._note_repairs(after.active)
         if not self.eligible.issuperset(self.row.elr):
             raise ViolationError("the ELR has a replica that may lack committed records")
         if self.row.leader != NO_LEADER and not self._available(self.row, [self.row.leader]):
             raise ViolationError("a broker leads although it is fenced, or its directory is offline")
 
-    def _note_bar(self, active):
-        """Kafka would elect a replica that its new id bars here. That matters until all replicas are in sync again."""
-        ledger = self.world.ledgers[self.row.partition]
-        if self.row.leader == NO_LEADER:
-            may_lead = set(self.row.replicas) if self.world.setup.unclean else self._last_in_sync()
-            ledger.is_after_bar |= bool(may_lead & self.new_ids & active)
-        elif len(self.row.isr) == len(self.row.replicas):
-            ledger.is_after_bar = False
+    def _note_repairs(self, active):
+        if self.promise.damaged:
+            running = {broker_id for broker_id, epoch in active.items() if self.world.brokers[broker_id].epoch == epoch}
+            self.promise.note_isr(self.row, running - self.unreported)
 
     def _trust_in_sync(self):
         if self.new_ids and self.row.leader != NO_LEADER:
@@ -129,7 +125,7 @@ class Referee:
             if (change.leader_epoch, change.partition_epoch) != (before.leader_epoch, before.partition_epoch):
                 raise ViolationError("an ISR change with an outdated epoch was accepted")
             for member in set(row.isr).difference(before.isr):
-                self._note_join(member, command.broker, change)
+                self._note_join(member)
         claim = None
         if row.leader not in (before.leader, NO_LEADER):
             claim = self._note_election(row, command)
@@ -145,15 +141,11 @@ class Referee:
         self.row = row
         self.restart_wait()
 
-    def _note_join(self, member, leader_id, change):
+    def _note_join(self, member):
         if self.row.directory_on(member) == LOST:
             self.new_ids.discard(member)  # The report of an earlier new id will do.
         self.joined_at[member] = self.world.now
         self.joined_under[member] = (self.world.controller.epoch, self.row.leader)
-        self.stale_joins.discard(member)
-        leader = self.world.brokers[leader_id].replicas[self.row.partition]
-        if change is not leader.pending:
-            self.stale_joins.add(member)
 
     # --- safety
 
@@ -171,8 +163,8 @@ class Referee:
             raise ViolationError("a demoted broker was elected instead of a healthy one")
         joined_at = self.joined_at[leader]
         is_earlier_join = self.joined_under[leader] != (self.world.controller.epoch, self.row.leader)
-        barred = (self.new_ids & metadata.active.keys() & self._electable_on_kafka()) - {leader}
-        barred_logs = [self.world.brokers[one].replicas[row.partition].log for one in barred]
+        if claim is Claim.UNCLEAN:
+            self.promise.void()  # The operator's election does not: while the promise applies, none may be needed.
         election = Election(
             row.leader_epoch,
             leader,
@@ -181,8 +173,7 @@ class Referee:
             passed_over=(self.new_ids & self._last_in_sync()) - {leader},
             is_overdue=self.world.now - joined_at >= CATCH_UP_S and self.leader_hindered_at > joined_at,
             is_wait_waived=is_earlier_join and self.row.leader in metadata.signs,
-            joined_by_stale_request=leader in self.stale_joins,
-            barred_records=set().union(*barred_logs),
+            is_under_promise=self.promise.applies,
         )
         self.elections.append(election)
         return claim
@@ -239,12 +230,6 @@ class Referee:
 
     def _last_in_sync(self):
         return self.eligible.union(self.row.isr) or {self.last_leader}
-
-    def _electable_on_kafka(self):
-        """Kafka's ELR forgets a crashed replica even if it has a new id, so the last leader can come first there."""
-        if self.world.setup.unclean:
-            return set(self.row.replicas)
-        return self._last_in_sync() | {self.last_leader}
 
     def _available(self, row, members):
         metadata = self.world.versions[-1]

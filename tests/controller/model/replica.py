@@ -11,8 +11,6 @@ from msgspec.structs import replace
 
 from yakt.metadata.commands import IsrChange
 
-LAG_S = 30
-"""Kafka's default for replica.lag.time.max.ms."""
 INELIGIBLE_REPLICA = 107
 
 
@@ -29,6 +27,7 @@ class Replica:
     def __init__(self, broker, ledger):
         self.broker = broker
         self.ledger = ledger
+        self.lag_s = broker.world.setup.lag_s
         self.log = []
         self.high_watermark = 0
         self.close()
@@ -150,7 +149,7 @@ class Replica:
 
     def _is_caught_up(self, follower_id, now):
         progress = self.followers[follower_id]
-        return progress.end_offset == len(self.log) or now - progress.caught_up_at <= LAG_S
+        return progress.end_offset == len(self.log) or now - progress.caught_up_at <= self.lag_s
 
     def _is_eligible(self, follower_id):
         return self.broker.metadata.active.get(follower_id) == self.followers[follower_id].broker_epoch

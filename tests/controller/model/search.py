@@ -7,7 +7,8 @@ from typing import NamedTuple
 from tests.controller.model.broker import FAULTS
 from tests.controller.model.history import History, Setup, Step, ViolationError, parse_steps
 from tests.controller.model.kafka_rules import KafkaController
-from tests.controller.model.losses import Loss, find_losses
+from tests.controller.model.losses import find_losses
+from tests.controller.model.single_faults import check_single_fault, is_single_fault
 from tests.controller.model.world import World
 
 
@@ -17,27 +18,23 @@ class Result(NamedTuple):
     """The number of lost records, by `Loss` and acks."""
     events: Counter
     """What the history has covered."""
-    on_kafka: Counter | None = None
-    """The number of records that Kafka's rules lose, by acks, if the history was replayed under them."""
 
 
 def judge(history, trace=None):
-    """Run a history on YAKt's controller. One that loses records in spite of its min ISR also runs on Kafka's."""
+    """Run a history on YAKt's controller. A single fault under load is also compared with Kafka's rules."""
     world = World(history.setup, trace=trace)
     losses = Counter()
     events = Counter(steps=len(history.steps))
-    on_kafka = None
     try:
         world.run(history.steps)
         for ledger, referee in zip(world.ledgers, world.referees, strict=True):
-            losses.update((loss, promise.acks) for loss, promise in find_losses(ledger, referee.elections))
+            losses.update((loss, ack.acks) for loss, ack in find_losses(ledger, referee.elections))
             events["records"] += len(ledger.appended)
             events["elections"] += len(referee.elections)
+            events["elections under the promise"] += sum(election.is_under_promise for election in referee.elections)
             events["partitions with new ids that needed the operator"] += referee.needed_operator
-        if losses and history.lowest_min_isr >= 2:
-            on_kafka = lost_on_kafka(history)
-            if not on_kafka["all"]:
-                losses = _reassign_unshared(history, world)
+        if is_single_fault(history):
+            check_single_fault(history, world)
     except ViolationError as violation:
         return Result(str(violation), losses, events)
     except Exception as error:
@@ -45,61 +42,14 @@ def judge(history, trace=None):
         raise
     signs = {name for metadata in world.versions for names in metadata.signs.values() for name in names}
     events.update(f"histories with the sign {name}" for name in signs)
-    return Result(None, losses, events, on_kafka)
+    return Result(None, losses, events)
 
 
-def _reassign_unshared(history, world):
-    """Kafka's rules keep all records with acks=all, so no loss of those may be excused as one that Kafka shares."""
-    losses = Counter()
-    for partition, (ledger, referee) in enumerate(zip(world.ledgers, world.referees, strict=True)):
-        unexplained = 0
-        for loss, promise in find_losses(ledger, referee.elections):
-            if promise.acks != "all" or not loss.is_shared:
-                losses[loss, promise.acks] += 1
-            elif promise.record in ledger.destroyed_after_bar:
-                losses[Loss.AFTER_WAITING, "all"] += 1
-            else:
-                unexplained += 1
-        if unexplained:
-            losses[_find_difference(history, partition), "all"] += unexplained
-    return losses
-
-
-def _find_difference(history, partition):
-    """A feature explains a partition's loss only if that partition is as safe as on Kafka without the feature."""
-    history = _without_demotions(history)
-    if _is_as_safe_as_kafka(history, partition):
-        return Loss.AFTER_DEMOTION
-    if _is_as_safe_as_kafka(_without_periodic_elections(history), partition):
-        return Loss.AFTER_POSTPONING
-    raise ViolationError("Kafka's rules avoid a loss with acks=all that they are said to share")
-
-
-def _without_demotions(history):
-    """A demotion's step becomes a promotion, which does nothing, so that the same records are written."""
-    steps = [step._replace(name="promote") if step.name.startswith("demote") else step for step in history.steps]
-    return History(history.setup._replace(auto_demotion=0), tuple(steps))
-
-
-def _without_periodic_elections(history):
-    return History(history.setup._replace(preferred_interval_s=10**6), history.steps)
-
-
-def _is_as_safe_as_kafka(history, partition):
-    world = World(history.setup)
-    world.run(history.steps)
-    return not _count_lost([world.ledgers[partition]])["all"] or lost_on_kafka(history, partition=partition)["all"] > 0
-
-
-def _count_lost(ledgers):
-    return Counter(promise.acks for ledger in ledgers for promise, _ in ledger.broken_promises())
-
-
-def lost_on_kafka(history, trace=None, partition=None):
-    """Replay a history under Kafka's rules. Returns the number of lost records by acks, in one partition or in all."""
+def lost_on_kafka(history, trace=None):
+    """Replay a history under Kafka's rules. Returns the number of lost records by acks."""
     world = World(history.setup, KafkaController, trace)
     world.run(history.steps)
-    return _count_lost(world.ledgers if partition is None else [world.ledgers[partition]])
+    return sum((ledger.count_lost() for ledger in world.ledgers), Counter())
 
 
 # --- random histories
@@ -135,7 +85,10 @@ THEMES = {
         "delay {a}, fence {b}, repair {b}, cut {b}, fence {b}, retry {a}, wait 4", "deliver_copy {a}, fence {a}",
         "lose_response {a}",
     ),
-    "signs": ("{fault} {a}", "{fault} {a}, wait {s}", "{fault} {b}, wait 16", "cut {a}, wait 56", "failover"),
+    "signs": (
+        "{fault} {a}", "{fault} {a}, wait {s}", "{fault} {b}, wait 16", "cut {a}, wait 56", "failover",
+        "{fault} {a}, load {s}",
+    ),
 }  # fmt: skip
 """A history draws its steps from two themes, and gives the brokers the roles a, b and c, which change now and then.
 With independent steps, those that interact would seldom meet.
@@ -172,7 +125,8 @@ def random_history(seed):
             fault=chance.choice(list(FAULTS)),
         )
         steps += [Step(step.name, step.number, chance.random() < hurry) for step in parse_steps(text)]
-    return History(setup, tuple(steps))
+    on_dropped = chance.randrange(2) if auto_demotion and setup.partitions == 3 else 0
+    return History(setup._replace(on_dropped=on_dropped, lag_s=chance.choice((10, 30, 30))), tuple(steps))
 
 
 # --- all short histories
@@ -227,7 +181,8 @@ def _simplifications(history):
     for size in (4, 2, 1):
         for start in range(len(steps) - size + 1):
             yield History(setup, steps[:start] + steps[start + size :])
-    for name, value in (("partitions", 1), ("unclean", 0), ("auto_demotion", 0), ("elr", 0)):
+    for name in ("partitions", "unclean", "on_dropped", "auto_demotion", "elr", "lag_s"):
+        value = Setup._field_defaults[name]
         if getattr(setup, name) != value:
             yield History(setup._replace(**{name: value}), steps)
     for index, step in enumerate(steps):

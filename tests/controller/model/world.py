@@ -7,12 +7,11 @@ from tests.controller.model.controller import TICK_S, YaktController
 from tests.controller.model.history import ViolationError
 from tests.controller.model.losses import Ledger
 from tests.controller.model.referee import Referee
+from tests.controller.model.sign_referee import SignReferee
 from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
 from yakt.metadata.records import NO_LEADER
 
-LAG_CHECK_S = 12
-"""Kafka's leaders look for lagging followers every 15 s. This is the nearest shorter time in whole ticks."""
 UNFLUSHED_RECORDS = 4
 HEALING_S = 200
 ROUNDS_MAX = 30
@@ -26,13 +25,16 @@ class World:
         self.trace = None
         self.now = 0
         self.configured_min_isr = setup.min_isr
+        self.lag_check_s = max(1, setup.lag_s // 2 // TICK_S) * TICK_S
+        """Kafka's leaders look for lagging followers twice in the lag time. This is rounded down to whole ticks."""
         self.versions = []
         """Each version of the metadata so far."""
         # With a method, the controller's context would close a cycle that the garbage collector does not track.
         self.new_uuid = (b"model%11d" % number for number in count()).__next__
-        self._serials = count()
+        self._serial = 0
         self.ledgers = [Ledger() for _ in range(setup.partitions)]
         self.referees = []
+        self.sign_referee = SignReferee(self)
         self.brokers = {one: Broker(one, self) for one in setup.broker_ids}
         self.controller = controller_class(self)
         self.do = self.controller.do
@@ -54,6 +56,7 @@ class World:
         self.versions.append(metadata)
         if self.trace:
             self._trace_changes(*self.versions[-2:])
+        self.sign_referee.note_operation(command)
         for number, referee in enumerate(self.referees):
             referee.note_operation([row for row in changed_rows if row.partition == number], command)
 
@@ -63,7 +66,7 @@ class World:
                 self.trace(f"{self.now:4} s  {step}")
             if step.name in FAULTS:
                 self.brokers[step.number].fault = FAULTS[step.name]
-            elif step.name in ("wait", "min_isr"):
+            elif step.name in ("wait", "load", "min_isr"):
                 getattr(self, step.name)(step.number)
             elif step.number is None:
                 getattr(self, step.name)()
@@ -84,16 +87,20 @@ class World:
                 self._confirm_new_leaders()
             broker.heartbeat(shutdown=True)
             broker.clean_epoch = -1 if broker.failed_directories else broker.epoch
+        if broker.failed_directories:
+            self._note_damage(broker)  # Without the proof in each directory, a shutdown counts as a crash.
         broker.exit()
 
     def kill(self, broker):
+        if broker.epoch is not None:
+            self._note_damage(broker)
         broker.exit()
 
     def power_off(self, broker):
         if broker.epoch is not None:
             for replica in broker.replicas:
                 replica.destroy_from(-UNFLUSHED_RECORDS)
-        broker.exit()
+        self.kill(broker)
 
     def start(self, broker):
         if broker.incarnation is None:
@@ -102,6 +109,7 @@ class World:
     def new_id(self, broker):
         """Start with a new directory id beside intact logs."""
         if broker.incarnation is None:
+            self._note_damage(broker)
             broker.directory = self.new_uuid()
             broker.start()
 
@@ -128,10 +136,10 @@ class World:
 
     def write(self):
         """Each broker that takes itself for a leader appends a record."""
-        serial = next(self._serials)
+        self._serial += 1
         for leader in self._leaders():
             if leader.broker.fault.appends:
-                leader.append(serial, self.now)
+                leader.append(self._serial, self.now)
 
     def learn(self, broker):
         """The broker applies only the next version of the metadata."""
@@ -167,6 +175,15 @@ class World:
         for _ in range(seconds // TICK_S):
             self._tick()
 
+    def load(self, seconds):
+        """Wait while producers write a record in each tick, and count the time in which none is acknowledged."""
+        for _ in range(seconds // TICK_S):
+            self._tick()
+            self.write()
+            self._exchange()
+            for ledger in self.ledgers:
+                ledger.note_attempt(self._serial, TICK_S)
+
     def failover(self):
         for referee in self.referees:
             referee.restart_wait()
@@ -195,6 +212,10 @@ class World:
             self.do(c.SetConfigs(Entity("topic", "t"), (("min.insync.replicas", str(value)),)))
 
     # --- what happens by itself
+
+    def _note_damage(self, broker):
+        for referee in self.referees:
+            referee.promise.note_damage(broker.id)
 
     def _leaders(self):
         return [replica for broker in self.brokers.values() for replica in broker.replicas if replica.is_leader]
@@ -237,7 +258,8 @@ class World:
         for broker in self.brokers.values():
             broker.heartbeat()
         self.controller.end_tick()
-        if self.now % LAG_CHECK_S == 0:
+        self.sign_referee.check()
+        if self.now % self.lag_check_s == 0:
             for leader in self._leaders():
                 leader.drop_lagging(self.now)
         self._exchange()

@@ -1,0 +1,54 @@
+"""Judges the controller's signs and automatic demotions by what the brokers have really done."""
+
+from collections import defaultdict
+
+from tests.controller.model.history import ViolationError
+from yakt.metadata import commands as c
+
+SILENCE_S = {"stalled": 9, "unreachable": 12}
+"""How long a broker must fail before the sign may start: a session without a fetch, or seven probes."""
+
+
+class SignReferee:
+    def __init__(self, world):
+        self.world = world
+        self.judged = {}
+        """By broker, the signs at the previous check."""
+        self.dropped_by = defaultdict(set)
+        """By broker, the leaders that have dropped it and kept another follower, since it was last in all ISRs."""
+
+    def note_operation(self, command):
+        if not isinstance(command, c.AlterPartitions):
+            return
+        before, after = self.world.versions[-2:]
+        for old, new in zip(before.rows, after.rows, strict=True):
+            kept = set(old.isr).intersection(new.isr)
+            if len(kept) > 1:
+                for follower in set(old.isr) - kept:
+                    self.dropped_by[follower].add(command.broker)
+
+    def check(self):
+        """Call this in each tick, right after the controller has judged the brokers."""
+        metadata = self.world.versions[-1]
+        for broker_id, signs in metadata.signs.items():
+            for sign in signs:
+                if not self._is_justified(sign, self.world.brokers[broker_id]):
+                    raise ViolationError(f"a broker shows the sign {sign} without a cause")
+        self.judged = metadata.signs
+
+        for broker_id, demotion in metadata.demoted.items():
+            is_new = demotion == "auto" and broker_id not in self.world.before_tick.demoted
+            if is_new and not (self.world.setup.auto_demotion and broker_id in metadata.signs):
+                raise ViolationError("a broker was demoted automatically without a sign or without the setting")
+
+        for broker_id in list(self.dropped_by):
+            if all(broker_id in row.isr for row in metadata.rows):
+                del self.dropped_by[broker_id]
+
+    def _is_justified(self, sign, broker):
+        is_new = sign not in self.judged.get(broker.id, ())
+        if sign == "dropped":
+            return not is_new or len(self.dropped_by[broker.id]) >= 2
+        worked_at = broker.fetched_metadata_at if sign == "stalled" else broker.accepted_probe_at
+        silent_s = self.world.now - worked_at
+        return silent_s >= SILENCE_S[sign] if is_new else silent_s > 0
