@@ -7,12 +7,12 @@ import pytest
 
 from tests.controller.model.__main__ import checked_history, main
 from tests.controller.model.bugs import BUGS, planted
+from tests.controller.model.controller import YaktController
 from tests.controller.model.history import parse_history
+from tests.controller.model.kafka_rules import KafkaController
 from tests.controller.model.losses import Loss
 from tests.controller.model.search import judge, lost_on_kafka, random_history, short_histories, shorten
 from tests.controller.model.single_faults import FAULT_S, SINGLE_FAULTS, Cost, costs_on, histories_with
-from tests.controller.model.controller import YaktController
-from tests.controller.model.kafka_rules import KafkaController
 from tests.controller.model.world import World
 from tests.support.releases import check_out
 
@@ -159,8 +159,8 @@ def test_each_admitted_loss_occurs_and_kafka_shares_it_as_declared(loss):
 @pytest.mark.parametrize("loss", Loss)
 def test_the_manual_says_of_each_admitted_loss_whether_it_affects_acks_all(loss):
     text, words = EXAMPLES[loss]
-    section = (DOCS / "broker-failures.md").read_text().split("## When acknowledged records can be lost")[1]
-    [row] = [line for line in section.split("\n## ")[0].splitlines() if words in line]
+    lines = (DOCS / "lost-records.md").read_text().splitlines()
+    [row] = [line for line in lines if line.startswith("|") and words in line]
     is_admitted = "**lost**" in row.split("|")[2].lower()
     assert is_admitted == (judge(parse_history(text)).losses[loss, "all"] > 0)
 
@@ -238,6 +238,7 @@ WITNESSES = {
     "isr-ignores-partition-epoch": (
         "replicas=2 min_isr=1: delay 11, fence 12, repair 12, retry 11, repair 11, cut 12, wait 48, deliver_copy 11"
     ),
+    "isr-accepts-late-copy": f"replicas=3 elr=1: {STALE}",
     "elr-keeps-crashed": "replicas=2 elr=1: power_off 12, fence 12, stop 11, start 12",
     "elr-forgets-members": "replicas=2 elr=1: stop 12, stop 11, start 12, wait 4",
     "elr-at-min-isr": "replicas=2 min_isr=1 elr=1: stop 12, stop 11, start 12",
@@ -251,6 +252,10 @@ WITNESSES = {
     "mark-bars-all-replicas": "replicas=2: stop 12, stop 11, new_id 11, new_id 12",
     "mark-promotes-last-leader": "replicas=2 elr=1: stop 12, power_off 11, new_id 12",
     "mark-forgotten-in-crash": "replicas=2 elr=1: stop 12, power_off 11, fence 11, new_id 12, start 11, kill 12",
+    "sign-after-short-stall": "replicas=2: stall 11, wait 8",
+    "sign-after-few-probes": "replicas=2 auto_demotion=1: wait 24, hide 11, wait 8",
+    "sign-outlasts-repair": "replicas=2 auto_demotion=1: hide 11, wait 16, repair 11, wait 4",
+    "sign-from-lone-leaders": "replicas=3 partitions=3: cut 11!, cut 12!, load 72",
     "demotion-during-catch-up": f"{DEMOTED_CATCH_UP}, wait 12",
     "demotion-right-after-failover": f"{DEMOTED_CATCH_UP}, failover, wait 4",
     "demotion-to-elr-without-sign": "replicas=2 elr=1: demote 12, stop 11, cut 11, start 11, wait 12",
