@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.controller.model import single_faults
 from tests.controller.model.__main__ import checked_history, main
 from tests.controller.model.bugs import BUGS, planted
 from tests.controller.model.controller import YaktController
@@ -256,6 +257,7 @@ WITNESSES = {
     "sign-after-few-probes": "replicas=2 auto_demotion=1: wait 24, hide 11, wait 8",
     "sign-outlasts-repair": "replicas=2 auto_demotion=1: hide 11, wait 16, repair 11, wait 4",
     "sign-from-lone-leaders": "replicas=3 partitions=3: cut 11!, cut 12!, load 72",
+    "demotion-of-serving-broker": "replicas=3 elr=1 auto_demotion=1: stall 11!, load 120",
     "demotion-during-catch-up": f"{DEMOTED_CATCH_UP}, wait 12",
     "demotion-right-after-failover": f"{DEMOTED_CATCH_UP}, failover, wait 4",
     "demotion-to-elr-without-sign": "replicas=2 elr=1: demote 12, stop 11, cut 11, start 11, wait 12",
@@ -272,6 +274,20 @@ def test_the_model_catches_a_deliberate_bug(bug):
     with planted(bug):
         assert judge(history).violation
     assert judge(history).violation is None
+
+
+@pytest.mark.parametrize(
+    ("bug", "words"), [("isr-accepts-late-copy", "promise"), ("demotion-of-serving-broker", "costs more")]
+)
+def test_the_promise_and_the_comparison_with_kafkas_rules_can_each_fail(bug, words):
+    with planted(bug):
+        assert words in judge(parse_history(WITNESSES[bug])).violation
+
+
+def test_a_longer_outage_alone_fails_the_comparison(monkeypatch):
+    monkeypatch.setattr(single_faults, "MARGIN", single_faults.MARGIN._replace(lost_1=1000))
+    with planted("demotion-of-serving-broker"):
+        assert "outage_all_s" in judge(parse_history("replicas=2 auto_demotion=1: stall 11!, load 120")).violation
 
 
 def test_shortening_leaves_only_the_steps_that_matter():

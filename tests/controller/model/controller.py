@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from yakt.controller.active import ActiveController
 from yakt.errors import RefusedError
+from yakt.image import demotion as lookups
 from yakt.image.demotion import degraded_brokers, demotion_of
 from yakt.image.image import MetadataImage
 from yakt.metadata.features import ELR_LEVEL, ELR_VERSION, METADATA_VERSION
@@ -34,6 +35,8 @@ class Metadata(NamedTuple):
     directories: dict
     demoted: dict
     signs: dict
+    not_copying: frozenset = frozenset()
+    """The brokers that the controller has found to have stopped copying since their last fetch of metadata."""
 
 
 class Probes:
@@ -151,4 +154,11 @@ class YaktController:
             directories={row.id: row.directories for row in brokers},
             demoted={row.id: demotion.value for row in brokers if (demotion := demotion_of(image, row.id))},
             signs={signs.id: signs.names for signs in degraded_brokers(image)},
+            not_copying=frozenset(row.id for row in brokers if _has_stopped_copying(image, row.id)),
         )
+
+
+def _has_stopped_copying(image, broker_id):
+    """Releases up to 0.8.0 do not have this finding, and 0.6.0 stores no evidence at all."""
+    evidence = lookups.stored_evidence(image, broker_id) if hasattr(lookups, "stored_evidence") else None
+    return getattr(evidence, "has_stopped_copying", False)

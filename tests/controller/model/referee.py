@@ -203,7 +203,6 @@ class Referee:
     def _find_cause(self, row, command):
         after = self.world.versions[-1]
         previous = self.row.leader
-        enabled = self.world.setup.enabled_signs
         if not self._available(row, [previous]):
             return Cause.FAILURE
         if isinstance(command, c.ElectPreferredLeaders):
@@ -214,11 +213,16 @@ class Referee:
             return Cause.PERIODIC
         if _demotes(command, previous):
             return Cause.DEMOTE_COMMAND
-        if enabled.isdisjoint(after.signs.get(previous, ())):
+        if not self._has_cause(previous, after):
             return Cause.DEMOTION_JOB
         earlier = self.world.before_tick
-        is_new = previous not in earlier.demoted or enabled.isdisjoint(earlier.signs.get(previous, ()))
+        is_new = previous not in earlier.demoted or not self._has_cause(previous, earlier)
         return Cause.NEW_SIGN if is_new else Cause.LASTING_SIGN
+
+    def _has_cause(self, broker_id, metadata):
+        """Whether the broker shows an enabled sign. A stalled broker that still copies may also still serve."""
+        signs = self.world.setup.enabled_signs.intersection(metadata.signs.get(broker_id, ()))
+        return bool(signs if broker_id in metadata.not_copying else signs - {"stalled"})
 
     def _crashed(self, command):
         """The broker, if any, that registers with this command after a crash in which it may have lost records."""
@@ -255,14 +259,16 @@ class Referee:
         fault = world.brokers[row.leader].fault
         if not (fault.sends and fault.learns):
             self.leader_hindered_at = world.now
-        if row.leader not in metadata.demoted or not self._preferable(row, self._successors()):
+
+        # A leader that gets no metadata would not learn of its successor, and would go on acknowledging records.
+        must_stay = not fault.learns and not self._has_cause(row.leader, metadata)
+        if row.leader not in metadata.demoted or must_stay or not self._preferable(row, self._successors()):
             self.restart_wait()
         elif world.now - self.movable_since > MOVE_S:
             raise ViolationError("a demoted broker keeps a partition that a healthy one could lead")
 
     def _successors(self):
-        signs = self.world.versions[-1].signs.get(self.row.leader, ())
-        may_leave_isr = len(self.row.isr) == 1 and not self.world.setup.enabled_signs.isdisjoint(signs)
+        may_leave_isr = len(self.row.isr) == 1 and self._has_cause(self.row.leader, self.world.versions[-1])
         return self.eligible if may_leave_isr else self.row.isr
 
     def check_needs_operator(self):

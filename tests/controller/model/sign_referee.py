@@ -16,16 +16,25 @@ class SignReferee:
         """By broker, the signs at the previous check."""
         self.dropped_by = defaultdict(set)
         """By broker, the leaders that have dropped it and kept another follower, since it was last in all ISRs."""
+        self.dropped_at = defaultdict(lambda: -1)
 
     def note_operation(self, command):
-        if not isinstance(command, c.AlterPartitions):
+        if len(self.world.versions) < 2:
             return
         before, after = self.world.versions[-2:]
-        for old, new in zip(before.rows, after.rows, strict=True):
-            kept = set(old.isr).intersection(new.isr)
+        if isinstance(command, c.AlterPartitions):
+            for old, new in zip(before.rows, after.rows, strict=True):
+                self._note_drops(old, new)
+        for broker_id in after.not_copying - before.not_copying:
+            if self.dropped_at[broker_id] < self.world.brokers[broker_id].fetched_metadata_at:
+                raise ViolationError("a broker is said to have stopped copying, but was not dropped during its stall")
+
+    def _note_drops(self, old, new):
+        kept = set(old.isr).intersection(new.isr)
+        for follower in set(old.isr) - kept:
+            self.dropped_at[follower] = self.world.now
             if len(kept) > 1:
-                for follower in set(old.isr) - kept:
-                    self.dropped_by[follower].add(command.broker)
+                self.dropped_by[follower].add(old.leader)
 
     def check(self):
         """Call this in each tick, right after the controller has judged the brokers."""
