@@ -80,6 +80,18 @@ def test_the_first_drop_removes_a_stalled_broker_from_the_other_isrs_with_a_new_
     assert [(0 in row.isr, row.leader_epoch) for row in fleet.rows] == [(False, 1), (False, 0), (False, 1)]
 
 
+@pytest.mark.parametrize("after_s", [2, 11])
+def test_a_drop_counts_although_another_follower_has_restarted_since_the_stall(after_s):
+    fleet = recommended()
+    stall(fleet, after_s)
+    fleet.restart(2)
+    fleet.run(11, replicates=False)
+    assert fleet.change_isr(1, 1, 2, 0) == 0
+    drop(fleet, 1)
+    fleet.run(0.5, replicates=False)
+    assert fleet.demoted == {0}
+
+
 def test_a_drop_counts_with_two_replicas():
     fleet = recommended()
     fleet.cluster.topic("pair", (1, 0))

@@ -79,6 +79,8 @@ class RecordWriter:
         self._add_to_batch(values, size)
         self._context.next_offset += count
         self.wrote_at = self._context.now
+        if (detector := self._context.demoter.detector).silent:
+            detector.note_records(records)
 
     def _encode_first(self, record: Record, origin: EncodedOrigin) -> tuple[bytes, bytes | None]:
         """The value of an operation's first record with the origin, and without it if that comes for free.
