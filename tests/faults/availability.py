@@ -19,6 +19,8 @@ EARLY_S = SESSION_S / 2
 """A session cannot end this soon after a fault began, even if the last heartbeat before it was late."""
 RECOVERY_S = 15.0
 """A broker counts as healthy this long after its fault, when its session and its attempts to connect have timed out."""
+DROP_S = 15.0
+"""A leader drops a follower that hangs within 1.5 times replica.lag.time.max.ms."""
 
 Span = tuple[float, float]
 
@@ -129,6 +131,8 @@ def _could_serve(history: History, partition: int, outage: Span, span: Span) -> 
         return False
     if any(_shows_no_sign(one, faults, history.options.dropped) for one in faults):
         return False
+    if any(fault.kind is Kind.HANG_DISK and _lacks_witness(history, fault) for fault in faults):
+        return False
     if not faults:
         return True
     # Failures of the other brokers may have left the faulty one as the only replica that is sure to have all records.
@@ -136,6 +140,24 @@ def _could_serve(history: History, partition: int, outage: Span, span: Span) -> 
     since = min(outage[0], *(one.start for one in faults)) - RECOVERY_S
     others = tuple(set(state.replicas) - faulty)
     return bool({*state.isr, *state.elr} - faulty) or not faults_of(history, others, (since, span[0]))
+
+
+def _lacks_witness(history: History, hang: Event) -> bool:
+    """Whether other steps left no leader that could show, by dropping it, that a stalled broker no longer copies."""
+    span = (hang.start - GAP_S, hang.start + DROP_S)
+    steps = (event for event in history.events if event is not hang and event.server in BROKERS)
+    if not any(step.overlaps(hang.start - RECOVERY_S, span[1]) for step in steps):
+        return False
+    if any(broker == hang.server and span[0] < at < span[1] for at, broker in history.metadata.fencings):
+        return True  # The controller itself has removed it from the ISRs.
+    return not any(_has_witness(history, partition, hang.server, span) for partition in PARTITIONS)
+
+
+def _has_witness(history: History, partition: int, follower: int, span: Span) -> bool:
+    """Whether the follower was in sync at the start of the span, under a healthy leader that stayed until its end."""
+    first, last = (history.metadata.state_at(partition, at) for at in span)
+    has_stayed = (first.leader, first.replicas) == (last.leader, last.replicas) and not last.is_moving
+    return follower in first.isr and has_stayed and not faults_of(history, (first.leader,), span)
 
 
 def _shows_no_sign(fault: Event, faults: list[Event], acts_on_dropped: bool) -> bool:

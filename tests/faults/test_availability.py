@@ -113,6 +113,15 @@ def test_a_faulty_leader_may_stay_only_if_other_failures_left_nobody_to_elect(ot
     assert bool(list(violations(history))) is is_violation
 
 
+@pytest.mark.parametrize(
+    ("others", "is_violation"), [("22 9 pause 12", False), ("22 9 pause 13", True), ("40 9 pause 12", True)]
+)
+def test_a_leader_with_hung_disks_may_stay_only_if_no_other_leader_could_drop_it(others, is_violation):
+    history = example(f"20 80 hang-disk 11; {others}", outage=(20, 100))
+    history.metadata.partitions["orders:1"] = [replace(IN_SYNC, leader=12)]
+    assert bool(list(violations(history))) is is_violation
+
+
 def test_nobody_can_replace_the_last_replica_in_sync_if_it_fails_again_before_the_others_have_rejoined():
     history = example("10 20 kill 12; 10 20 kill 13; 25 40 restart 11; 67 60 cut 11 all", outage=(20, 130))
     history.metadata.partitions["orders:0"].append(replace(IN_SYNC, since=20, isr=(11,)))
