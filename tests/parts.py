@@ -20,7 +20,9 @@ PARTS = {
     ),
     "brokers": _real("broker_configs broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"),
     "suite": ("tests/kafka/suite/",),
-    "failures": _real("best_replica crash_detection damaged_batch demotion failures replaced_disks tolerated_failures"),
+    "failures": _real(
+        "best_replica crash_detection damaged_batch demotion failures late_requests replaced_disks tolerated_failures"
+    ),
     "faults": ("tests/faults/", "tests/controller/test_model.py", *_real("false_deliveries skipped_markers")),
     "distance": ("tests/bench/distance/", "tests/bench/degraded/test_distant_brokers.py"),
     "degraded": ("tests/bench/",),

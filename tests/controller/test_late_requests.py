@@ -7,10 +7,13 @@ from msgspec.structs import replace
 
 from tests.controller.cluster import Cluster
 from tests.controller.kafka_commands import isr_change, partition
+from tests.node import cluster as nodes
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
 from yakt.metadata.records import BrokerRegistrationChangeRecord, PartitionChangeRecord
+from yakt.metadata.request import Request
+from yakt.node.replica.request_groups import WriteGroup
 
 INELIGIBLE = ErrorCode.INELIGIBLE_REPLICA
 OUTDATED = ErrorCode.INVALID_UPDATE_VERSION
@@ -140,6 +143,29 @@ def test_the_refusal_waits_for_its_record_and_is_repeated_if_a_failover_loses_it
     cluster.lead()
     [record] = cluster.records_of(copy)
     assert isinstance(record, PartitionChangeRecord)
+
+
+def test_a_node_sends_the_refusal_only_when_a_majority_has_its_record():
+    quorum = nodes.Cluster()
+    leader = quorum.elect()
+    registrations = [f"BROKER REGISTER {broker_id} host=b port=9092 alive=true" for broker_id in (11, 12)]
+    leader.write(*registrations, "TOPIC CREATE t assignment=[[11,12]]", "BROKER FENCE 12")
+    quorum.settle()
+    for follower in quorum.others(leader):
+        follower.holds_flushes = True
+
+    reply = nodes.PendingReply()
+    asked = Request(request(leader.driver.loader, t=[11, 12]))
+    leader.driver.submit_writes(WriteGroup([asked], quorum.time + 5, reply.take))
+    leader.driver.end_turn()
+    quorum.run(0.1)
+    assert reply.results is None
+
+    [flush] = follower.held
+    flush.run()
+    follower.driver.flushed(flush)
+    quorum.settle()
+    assert reply.answer.pairs["partitions"] == [{"error": INELIGIBLE}]
 
 
 def test_the_refusal_changes_only_the_partition_epoch(cluster):

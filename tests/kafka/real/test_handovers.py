@@ -1,16 +1,20 @@
 """Rolls and reassignments keep the records that a leader has accepted with acks=1 while it was under min ISR."""
 
 import json
+from contextlib import suppress
 from functools import partial
+from random import Random
 
 import pytest
 import trio
 from confluent_kafka import Producer
 
+from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.load import read_all
 from tests.kafka.lab.one_controller import START_S, brokers_on, create_topic, in_thread, wait_for_isr
 from tests.kafka.lab.releases import NEWEST, OLDEST
 from tests.ops.roll.rolls import Rolls
+from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.own_command import yakt_command
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
@@ -87,3 +91,76 @@ async def test_a_follower_that_joins_with_its_first_fetch_leads_only_with_all_re
     async with brokers_on(controller, kafka_tools(version), tmp_path, 2, properties) as servers:
         kept = await roll(servers, tmp_path) | await reassign(servers, tmp_path)
     assert kept == {"elected": RECORDS, "inherited": RECORDS, "reordered": RECORDS}
+
+
+# --- a steady lag
+
+PARTITIONS = 30
+DELAY_S = 3
+
+
+async def relay_late(port, follower):
+    """Relay a follower's connection to its leader, whose responses arrive `DELAY_S` late."""
+
+    async def copy(source, target, delay_s):
+        with suppress(trio.BrokenResourceError):
+            while data := await source.receive_some(2**22):
+                await trio.sleep(delay_s)
+                await target.send_all(data)
+        nursery.cancel_scope.cancel()
+
+    async with await trio.open_tcp_stream("127.0.0.1", port) as leader, trio.open_nursery() as nursery:
+        nursery.start_soon(copy, follower, leader, 0)
+        nursery.start_soon(copy, leader, follower, DELAY_S)
+
+
+async def write_unevenly(broker, task_status):
+    """The first partition gets five bursts a second, and the last one about three a minute."""
+    producer = Producer({"bootstrap.servers": broker.address, "acks": 1, "log_level": 0})
+    random = Random(0)
+    producer.produce("orders", "x")
+    assert await in_thread(producer.flush, START_S) == 0
+    task_status.started()
+    while True:
+        for number in range(PARTITIONS):
+            if random.random() < 0.85**number:
+                for _ in range(random.choice((1, 3, 20))):
+                    producer.produce("orders", "x", partition=number)
+        producer.poll(0)
+        await trio.sleep(0.2)
+
+
+async def start_roll_behind_slow_link(cluster, directory):
+    """Returns the roll's warnings, and the partitions at the moment of its first restart command."""
+    _, ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 2)
+    async with trio.open_nursery() as nursery:
+        for broker_id, port in ports.items():
+            [relay] = await nursery.start(partial(trio.serve_tcp, partial(relay_late, port), 0, host="127.0.0.1"))
+            broker = cluster.broker(broker_id)
+            listeners = f"PLAINTEXT://{broker.address},REPLICATION://127.0.0.1"
+            broker.more = {
+                "listeners": f"{listeners}:{port}",
+                "advertised.listeners": f"{listeners}:{relay.socket.getsockname()[1]}",
+                "inter.broker.listener.name": "REPLICATION",
+                "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,REPLICATION:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            }
+        await in_thread(cluster.start, 11, 12)
+        await in_thread(cluster.ask, f"TOPIC CREATE orders assignment=[{','.join(['[11,12]'] * PARTITIONS)}]")
+        await in_thread(cluster.ask, "CONFIG SET topic/orders min.insync.replicas=1")
+        for broker_id in ports:
+            await wait_for_isr(cluster.broker(broker_id), "orders", [11, 12])
+        await nursery.start(write_unevenly, cluster.broker(11))
+
+        with Rolls(directory, [11], "--bootstrap-server", cluster.bootstrap, "--only", "11") as rolls:
+            rolls.start("--timeout", "10min")
+            await in_thread(rolls.until, "command")
+            shown = await in_thread(cluster.ask, "TOPIC SHOW orders")
+        nursery.cancel_scope.cancel()
+    return rolls.errors, [row.pairs for row in shown.rows]
+
+
+def test_a_roll_starts_while_a_follower_in_the_isr_stays_some_seconds_behind(kafka_tools, tmp_path):
+    with running_cluster([NEWEST] * 2, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+        warnings, partitions = cluster.call(start_roll_behind_slow_link, cluster, tmp_path)
+    assert "from broker 11 does not keep up" in warnings
+    assert [partition["isr"] for partition in partitions] == [[11, 12]] * PARTITIONS
