@@ -45,6 +45,12 @@ def test_an_observer_is_no_stranger_after_the_first_leader_has_lost_its_first_re
     check_in_one_site(1504999)
 
 
+def test_the_voters_bootstrap_once_the_spare_node_that_went_first_is_emptied() -> None:
+    outcome = simulate(804073, events=1000)
+    assert not outcome.check, outcome.message
+    assert "the wanted voters would not bootstrap" in str(outcome.excuses)
+
+
 def test_a_node_whose_bootstrap_was_overtaken_joins_once_it_is_emptied() -> None:
     outcome = simulate(701083, events=1000)
     assert not outcome.check, outcome.message

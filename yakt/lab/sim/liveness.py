@@ -138,13 +138,19 @@ def _time_of_download(simulation: Simulation, nodes: list[SimulatedNode]) -> flo
 
 def _check_progress_of_main(simulation: Simulation, members: Collection[NodeId], late: float, unit: float) -> None:
     """Check that the main lineage makes progress, allowing for a restored or recovered only voter that has given way to
-    another lineage."""
+    another lineage, and for empty voters that will not bootstrap beside one."""
     try:
         _check_progress(simulation, members, late, unit)
     except ViolationError as violation:
-        if not violation.check.startswith("L") or not simulation.repairs.keep_main():
+        if not violation.check.startswith("L"):
             raise
-        simulation.lineages.excuse("the nodes of a lineage were emptied, to which the wanted only voter had given way")
+        if simulation.repairs.keep_main():
+            why = "to which the wanted only voter had given way"
+        elif simulation.repairs.make_way_for_bootstrap():
+            why = "beside which the wanted voters would not bootstrap"
+        else:
+            raise
+        simulation.lineages.excuse(f"the nodes of a lineage were emptied, {why}")
         _restart_nodes(simulation, members)
         _check_progress(simulation, members, late, unit)
 

@@ -18,6 +18,7 @@ from yakt.lab.sim.operator import Operator
 from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
 from yakt.ops.backup.restored_state import RestoredState, restore_state
+from yakt.raft.bootstrap import Cause
 from yakt.raft.trust.rules import DiskStatus
 
 AGAIN_MAX = 8
@@ -154,6 +155,16 @@ class Repairs:
         for node in chosen:
             self._empty(node)
         return chosen
+
+    def make_way_for_bootstrap(self) -> bool:
+        """If a spare node has bootstrapped first, and the main lineage waits for that reason, follow HEALTH."""
+        members = self.operator.members
+        obstacles = filter(None, (node.core.quorum.bootstrap.obstacle() for node in members if node.core))
+        has_met_log = any(obstacle.cause is Cause.CLUSTER_EXISTS for obstacle in obstacles)
+        if not has_met_log or any(node.disk.end_offset for node in members):
+            return False
+        self.empty_strangers()
+        return True
 
     def keep_main(self) -> bool:
         """If the main lineage has only one voter, and that has given way, do what HEALTH advises to keep it."""
