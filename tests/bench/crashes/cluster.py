@@ -50,7 +50,7 @@ class Setup:
     """
     releases: Sequence[str] = SHARED
     release_version: str = ""
-    """The release whose features YAKt starts with. By default, both sides have those of 3.9."""
+    """The release whose features the cluster starts with. By default, both sides have those of 3.9."""
     controller_settings: Mapping[str, object] = attrs.Factory(dict)
     """Further keys of YAKt's `[controller]` table."""
     broker_properties: Mapping[str, str] = attrs.Factory(dict)
@@ -206,9 +206,10 @@ def _kafka_controllers(setup: Setup, configs: Sequence[Config], directory: Path)
         )
         for one in configs
     ]  # fmt: skip
+    features = ("--release-version", setup.release_version) if setup.release_version else AT_3_9
     with running_tools(release) as tools:
         for controller in controllers:
-            controller.format(tools, configs[0].cluster.id, *AT_3_9)
+            controller.format(tools, configs[0].cluster.id, *features)
     return controllers
 
 

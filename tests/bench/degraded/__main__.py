@@ -16,7 +16,7 @@ from pathlib import Path
 import attrs
 
 from tests.bench.crashes.cluster import say
-from tests.bench.degraded.cluster import KAFKA, RECOMMENDED, YAKT, with_short_timeouts
+from tests.bench.degraded.cluster import KAFKA, KAFKA_RECOMMENDED, RECOMMENDED, YAKT, with_short_timeouts
 from tests.bench.degraded.faults import Fault
 from tests.bench.degraded.figures import HEADER
 from tests.bench.degraded.measuring import measure
@@ -28,6 +28,7 @@ from yakt.lab.dev.releases import find_release
 ROWS = {
     "kafka": KAFKA,
     "kafka-short": with_short_timeouts(KAFKA),
+    "kafka-recommended": KAFKA_RECOMMENDED,
     "yakt": YAKT,
     "yakt-short": with_short_timeouts(YAKT),
     "recommended": RECOMMENDED,

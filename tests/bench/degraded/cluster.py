@@ -1,5 +1,6 @@
 """The cluster of the crash benchmark, with brokers that can be degraded, and a third producer that uses acks=1."""
 
+import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
@@ -8,7 +9,8 @@ from pathlib import Path
 import attrs
 import trio
 
-from tests.bench.crashes.cluster import STEP_S, TOPIC, LoadedCluster, Producer, Setup, loaded_cluster
+from tests.bench.crashes.cluster import PARTITIONS, STEP_S, TOPIC, LoadedCluster, Producer, Setup, loaded_cluster
+from tests.bench.crashes.figures import Pause
 from tests.bench.degraded.faults import Fault, FaultyBroker
 from tests.bench.degraded.network import BRIDGE_HOST, open_machine
 from tests.bench.signs import ALL_SIGNS, Suspicions, read_suspicions
@@ -49,6 +51,13 @@ RECOMMENDED = attrs.evolve(
     controller_settings=recommended.values_of(recommended.controller_settings()),
 )
 """The signs, timeouts and features of `yakt init`, without TLS."""
+KAFKA_RECOMMENDED = attrs.evolve(
+    with_short_timeouts(KAFKA),
+    title=f"{KAFKA.title}, as recommended",
+    releases=RECOMMENDED.releases,
+    release_version=RECOMMENDED.release_version,
+)
+"""The same brokers, timeouts and features on Kafka's controllers."""
 
 
 @attrs.frozen
@@ -88,6 +97,19 @@ class DegradableCluster:
         """All signs and automatic demotions since the cluster started."""
         return read_suspicions(self.load.servers.node(1).config.node.data) if self.client else Suspicions()
 
+    def count_acknowledged(self) -> tuple[int, int]:
+        """The records that were acknowledged so far with acks=all, and with acks=1."""
+        acks_all = sum(len(producer.acknowledgements.records) for producer in self.load.producers)
+        return acks_all, len(self._acks_1.acknowledgements.records)
+
+    def pauses(self, since: float) -> list[Pause]:
+        """The longest pause of each producer: Java and librdkafka with acks=all, and then the one with acks=1."""
+        return [*self.load.pauses(since), self._acks_1.acknowledgements.longest_pause(PARTITIONS, since, time.time())]
+
+    async def wait_writes(self) -> None:
+        """Wait until all three producers have written to each partition."""
+        await self.load.wait_writes(producers=[*self.load.producers, self._acks_1])
+
     def degrade(self, broker_id: int, fault: Fault) -> None:
         others = [one.host for one in self.load.servers.brokers.values() if one.id != broker_id]
         self._brokers[broker_id].degrade(fault, others)
@@ -103,23 +125,32 @@ class DegradableCluster:
         await servers.process(server_id).wait_until("down")
         servers.start(server_id)
 
-    async def heal(self) -> None:
-        """End all faults and demotions, and wait until all producers write to the preferred leaders."""
+    async def end_faults(self) -> None:
+        """End all faults, and wait until all producers write. This moves no leadership."""
         for broker in self._brokers.values():
             broker.heal()
+        for process in self.load.servers.brokers.values():
+            if process.state == "down":
+                self.load.servers.start(process.id)
         if self.client:
             for node in self.load.servers.nodes.values():
                 if node.state in ("down", "paused"):
                     self.load.servers.start(node.id)
             await self.load.servers.wait_serving()
             await self.wait(f"TOPIC SHOW {TOPIC}", lambda rows: all(len(row["isr"]) == 3 for row in rows))
+        await self.wait_writes()
+
+    async def heal(self) -> None:
+        """End all faults and demotions, and wait until all producers write to the preferred leaders."""
+        await self.end_faults()
+        if self.client:
             for broker_id in self._brokers:
                 await self.wait(f"EXPLAIN broker/{broker_id}", lambda rows: "Crash detection works" in str(rows))
             await self.wait("BROKER LIST", lambda rows: not any(row.get("signs") for row in rows))
             for broker_id in self._brokers:
                 await self.rows(f"BROKER PROMOTE {broker_id}")
         await self.load.settle()
-        await self.load.wait_writes(producers=[*self.load.producers, self._acks_1])
+        await self.wait_writes()
 
     async def audit(self, without: int | None = None) -> Audit:
         """Read the whole topic while the producers go on. `without` is a broker that cannot be asked."""

@@ -1,4 +1,4 @@
-"""The five faults of a broker, and how they are caused."""
+"""The faults of a broker, and how they are caused."""
 
 from collections.abc import Iterable
 from enum import Enum
@@ -7,6 +7,7 @@ from tests.bench.degraded.network import Machine
 from tests.kafka.lab.hanging_disk import HangingDisk
 from tests.kafka.lab.launcher import launch_with
 from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.processes import kill_all
 
 
 class Fault(Enum):
@@ -16,7 +17,9 @@ class Fault(Enum):
     LISTENER = "listener unreachable"
     DISK = "disk hangs, with the metadata log"
     DATA_DISK = "only the data disk hangs"
+    METADATA_DISK = "only the metadata disk hangs"
     VANISHED = "machine vanishes"
+    CRASH = "process crashes"
 
 
 class FaultyBroker:
@@ -24,13 +27,14 @@ class FaultyBroker:
 
     def __init__(self, broker: BrokerProcess, machine: Machine) -> None:
         self._machine = machine
+        self._broker = broker
         self._port = broker.port
         broker.log_dirs = 2
         self._disk = HangingDisk.of_broker(broker)
         launch_with(broker, *machine.enter)
         broker.host = machine.host
-        metadata, self._data = broker.data
-        broker.more = {**broker.more, "metadata.log.dir": str(metadata), "log.dirs": str(self._data)}
+        self._metadata, self._data = broker.data
+        broker.more = {**broker.more, "metadata.log.dir": str(self._metadata), "log.dirs": str(self._data)}
 
     def degrade(self, fault: Fault, other_hosts: Iterable[str]) -> None:
         match fault:
@@ -43,6 +47,10 @@ class FaultyBroker:
                 self._disk.hang()
             case Fault.DATA_DISK:
                 self._disk.hang(self._data)
+            case Fault.METADATA_DISK:
+                self._disk.hang(self._metadata)
+            case Fault.CRASH:
+                kill_all([self._broker])
             case Fault.VANISHED:
                 self._machine.drop("iif eth0", "oif eth0")
 

@@ -40,6 +40,8 @@ async def follow_advice(cluster, broker_id, fault):
     await cluster.wait(f"BROKER SHOW {broker_id}", lambda rows: SIGNS[fault] in rows[0].get("signs", ()))
     if fault is Fault.CUT_OFF:
         await cluster.wait(f"TOPIC SHOW {TOPIC}", lambda rows: all(len(rows[one]["isr"]) == 1 for one in led))
+    if fault is Fault.DISK:
+        await cluster.wait(f"EXPLAIN broker/{broker_id}", lambda rows: "may still serve" not in str(rows))
     for subject in (f"broker/{broker_id}", *(f"{TOPIC}:{one}" for one in PARTITIONS)):
         text = await explain(cluster, subject)
         assert set(re.findall(r"Broker (\d+) (?:is|was) (?:stalled|unreachable|dropped)", text)) == {str(broker_id)}, (

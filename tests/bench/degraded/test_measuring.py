@@ -1,8 +1,9 @@
-"""One fault of the benchmark, with real brokers of three releases. The test does not check the measured times."""
+"""One fault of the benchmark, with real brokers. The test does not check the measured times."""
 
+import attrs
 import pytest
 
-from tests.bench.degraded.cluster import YAKT, with_short_timeouts
+from tests.bench.degraded.cluster import RECOMMENDED, YAKT
 from tests.bench.degraded.faults import Fault
 from tests.bench.degraded.figures import COLUMNS
 from tests.bench.degraded.measuring import measure
@@ -10,10 +11,11 @@ from tests.bench.degraded.measuring import measure
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 
-def test_a_broker_of_the_oldest_release_that_is_cut_off_is_demoted_by_the_next_controller(isolated, capfd):
-    isolated(measure, with_short_timeouts(YAKT), [Fault.CUT_OFF], 1, 100, 0)
+def test_with_all_signs_a_broker_that_is_cut_off_is_demoted_by_the_next_controller(isolated, capfd):
+    setup = attrs.evolve(RECOMMENDED, controller_settings=YAKT.controller_settings)
+    isolated(measure, setup, [Fault.CUT_OFF], 1, 100, 0)
     row = capfd.readouterr().out
     cells = dict(zip(COLUMNS, row.strip("| \n").split(" | "), strict=True))
     assert cells["demoted"] == "1 of 1"
     assert "over" not in row
-    assert int(cells["lost with acks=1"]) > 0  # This shows that reading back notices lost records.
+    assert int(cells["lost with acks=1"].split()[0]) > 0  # This shows that reading back notices lost records.
