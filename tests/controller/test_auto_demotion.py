@@ -192,10 +192,10 @@ def test_the_warning_of_a_promotion_says_how_to_prevent_the_next_demotion():
 @pytest.mark.parametrize("least", [1, 2, 3])
 def test_a_stalled_broker_leaves_an_isr_only_when_that_is_large_enough(least):
     fleet = Fleet(least=least)
-    fleet.do("BROKER FENCE 2")
+    fleet.change_isr(0, 0, 1)
     fleet.fail(0, "disk")
     fleet.run(10, replicates=False)
-    fleet.change_isr(1, 1)
+    fleet.change_isr(1, 1, 2)
     fleet.run(1, replicates=False)
     assert (fleet.rows[0].leader, fleet.rows[0].isr) == (1, (0, 1))
     fleet.change_isr(0, 0, 1, 2)

@@ -195,11 +195,11 @@ def test_the_operator_is_told_to_wait_for_a_catch_up_but_need_not(line):
 
 def test_a_leader_that_stops_serving_does_not_wait_for_a_catch_up():
     fleet = rejoining(on=("stalled",))
-    fleet.change_isr(2, 0, 2)
+    fleet.change_isr(2, 0, 1, 2)
     fleet.do("PARTITION LEADER t:2 to=2")
     fleet.fail(0, "disk")
     fleet.run(10, replicates=False)
-    fleet.change_isr(2, 2)
+    fleet.change_isr(2, 2, 1)
     fleet.run(0.5, replicates=False)
     assert fleet.leaders[1] == 1
 

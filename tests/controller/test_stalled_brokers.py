@@ -92,13 +92,13 @@ def test_a_drop_counts_although_another_follower_has_restarted_since_the_stall(a
     assert fleet.demoted == {0}
 
 
-def test_a_drop_counts_with_two_replicas():
+def test_a_leader_that_loses_its_only_follower_may_be_cut_off_so_its_drop_does_not_count():
     fleet = recommended()
     fleet.cluster.topic("pair", (1, 0))
     stall(fleet)
     drop(fleet, 0, "pair")
-    fleet.run(0.5, replicates=False)
-    assert fleet.demoted == {0}
+    fleet.run(QUIET_S, replicates=False)
+    assert not fleet.ever_demoted
 
 
 @pytest.mark.parametrize("failover", ["none", "before the drop", "after the drop"])
@@ -152,10 +152,23 @@ def test_a_stalled_broker_gets_no_leadership_that_another_replica_can_take():
     assert fleet.cluster.image.partitions.get((topic_id, 0)).leader == 1
 
 
-@pytest.mark.parametrize("line", ["BROKER DEMOTE 0", "CONFIG SET broker/0 yakt.demoted=true"])
-def test_the_operator_can_demote_a_stalled_broker_and_is_warned(line):
+@pytest.mark.parametrize(
+    "line", ["BROKER DEMOTE 0", "CONFIG SET broker/0 yakt.demoted=true", "PARTITION LEADER t:1", "PARTITION ELECT"]
+)
+def test_the_operator_can_depose_a_stalled_broker_and_is_warned(line):
     fleet = recommended()
+    fleet.do("PARTITION LEADER t:1 to=0")
     stall(fleet)
-    assert "does not learn of a demotion" in fleet.do(line)["warning"]
+    assert "does not learn of a new leader" in fleet.do(line)["warning"]
     fleet.wait(0.1)
-    assert fleet.leaders[0] == 1
+    assert fleet.leaders[1] == 1
+
+
+def test_no_demotion_is_advised_for_a_broker_that_was_dropped_before_it_stalled():
+    fleet = recommended()
+    drop(fleet, 1)
+    drop(fleet, 2)
+    fleet.run(1, replicates=False)
+    stall(fleet)
+    assert (fleet.signs, fleet.ever_demoted) == ({0: ["stalled", "dropped"]}, set())
+    assert "BROKER DEMOTE" not in fleet.explain("broker/0")

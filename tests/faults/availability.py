@@ -154,10 +154,11 @@ def _lacks_witness(history: History, hang: Event) -> bool:
 
 
 def _has_witness(history: History, partition: int, follower: int, span: Span) -> bool:
-    """Whether the follower was in sync at the start of the span, under a healthy leader that stayed until its end."""
+    """Whether the follower began the span in an ISR with two healthy replicas, whose leader then stayed."""
     first, last = (history.metadata.state_at(partition, at) for at in span)
     has_stayed = (first.leader, first.replicas) == (last.leader, last.replicas) and not last.is_moving
-    return follower in first.isr and has_stayed and not faults_of(history, (first.leader,), span)
+    healthy = [member for member in first.isr if not faults_of(history, (member,), span)]
+    return follower in first.isr and has_stayed and first.leader in healthy and len(healthy) >= 2
 
 
 def _shows_no_sign(fault: Event, faults: list[Event], acts_on_dropped: bool) -> bool:

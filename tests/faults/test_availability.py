@@ -114,7 +114,8 @@ def test_a_faulty_leader_may_stay_only_if_other_failures_left_nobody_to_elect(ot
 
 
 @pytest.mark.parametrize(
-    ("others", "is_violation"), [("22 9 pause 12", False), ("22 9 pause 13", True), ("40 9 pause 12", True)]
+    ("others", "is_violation"),
+    [("22 9 pause 12", False), ("22 9 pause 13", False), ("22 9 pause 14", True), ("40 9 pause 12", True)],
 )
 def test_a_leader_with_hung_disks_may_stay_only_if_no_other_leader_could_drop_it(others, is_violation):
     history = example(f"20 80 hang-disk 11; {others}", outage=(20, 100))

@@ -16,7 +16,7 @@ settings:
     min_insync_replicas: 2
     # A broker whose process has ended is fenced at once. The nodes must be able to reach the brokers' pods.
     detect_broker_crashes: true
-    # A broker whose disks all hang, or whose port cannot be reached, loses its leaderships. The acks=1 records
+    # A broker that is found to have hung disks or an unreachable port loses its leaderships. The acks=1 records
     # that only this broker has are then lost.
     demote_brokers_on: [stalled, unreachable]
     # No client can delete or resize these topics. Helm replaces whole lists, so repeat this policy if you add others.

@@ -22,8 +22,8 @@ from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.leader_election import ElectionType, PartitionTarget
 from yakt.controller.partition_change import PartitionChangeBuilder, without
 from yakt.controller.partition_jobs import PIECE_PARTITIONS, JobKind, PartitionJob
-from yakt.controller.warnings import add_warning
-from yakt.image.demotion import demotion_of, is_demoted, may_serve_while_stalled, signs_of
+from yakt.controller.warnings import add_warning, deposing_stalled
+from yakt.image.demotion import demotion_of, is_demoted, signs_of
 from yakt.image.lookups import find_broker
 from yakt.image.min_isr import Minimums
 from yakt.image.state import State
@@ -72,11 +72,7 @@ def _costs(
     state: State, broker_id: int, before: Demotion | None, staying: int = 0, out_of_sync: int = 0
 ) -> Iterator[str]:
     yield f"Records with acks=1 that only broker {broker_id} has are lost whenever a leadership moves, now or later."
-    if may_serve_while_stalled(state, broker_id):
-        yield (
-            f"Broker {broker_id} is stalled, so it does not learn of a demotion, and can go on acknowledging such "
-            "records: kill its process."
-        )
+    yield from deposing_stalled(state, [broker_id])
     if out_of_sync:
         yield (
             f"In {out_of_sync} of the partitions, an eligible replica from outside the ISR takes over. If that replica "

@@ -13,7 +13,7 @@ from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.leader_election import ANY_LEADER, ElectionType
 from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
-from yakt.controller.warnings import add_warning
+from yakt.controller.warnings import add_warning, deposing_stalled
 from yakt.image.demotion import is_demoted
 from yakt.image.lookups import find_broker, find_topic
 from yakt.image.partition_table import NOT_PREFERRED, conditions_of
@@ -55,6 +55,7 @@ def elect(state: State, command: ElectPreferredLeaders, context: DecisionContext
         builder = PartitionChangeBuilder(state)
         elected = skipped = remaining = 0
         unavailable: set[int] = set()
+        deposed: set[int] = set()
         while some := list(islice(keys, PIECE_PARTITIONS)):
             records: list[Record] = []
             for row in map(state.partitions.get, some):
@@ -69,12 +70,14 @@ def elect(state: State, command: ElectPreferredLeaders, context: DecisionContext
                     unavailable.add(row.replicas[0])
                 else:
                     elected += 1
+                    deposed.add(row.leader)
                     records.append(change)
             if records:
                 yield records
             if len(some) == PIECE_PARTITIONS:
                 yield []
         pairs.update(elected=elected, skipped=skipped, remaining=remaining)
+        add_warning(pairs, deposing_stalled(state, deposed))
         if unavailable:
             pairs["unavailable"] = sorted(unavailable)[:NAMED_BROKERS_MAX]
             pairs["hint"] = f"EXPLAIN broker/{min(unavailable)}"

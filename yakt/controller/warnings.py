@@ -12,6 +12,7 @@ from typing import Any
 from yakt.controller import access_warnings
 from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.partition_jobs import LOOKUP_MAX
+from yakt.image.demotion import may_serve_while_stalled
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, is_unclean_election_allowed
 from yakt.image.lookups import find_broker, find_partition, find_topic
 from yakt.image.min_isr import Minimums
@@ -50,6 +51,15 @@ def add_warning(pairs: Pairs, sentences: Iterable[str]) -> None:
     """Add sentences to the `warning=` of an answer. Without any, the answer stays as it is."""
     if text := " ".join(sentences):
         pairs["warning"] = f"{pairs['warning']} {text}" if "warning" in pairs else text
+
+
+def deposing_stalled(state: State, leaders: Iterable[int]) -> Iterator[str]:
+    """The warning for a command that deposes these leaders. Only the first that may serve while stalled is named."""
+    if stalled := [leader for leader in leaders if may_serve_while_stalled(state, leader)]:
+        yield (
+            f"Broker {min(stalled)} is stalled, so it does not learn of a new leader, and can go on acknowledging "
+            "records with acks=1 that are then lost: kill its process."
+        )
 
 
 def _many(count: int, noun: str) -> str:

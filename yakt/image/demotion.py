@@ -1,7 +1,7 @@
 """Looks up whether a broker is demoted, and whether it shows signs of being degraded."""
 
 from yakt.image.state import State
-from yakt.metadata.demotion import DEMOTED, Demotion, Sign, parse_demotion
+from yakt.metadata.demotion import DEMOTED, Demotion, parse_demotion
 from yakt.metadata.rows import BROKER_CONFIG, BrokerEvidence, BrokerSigns
 
 
@@ -34,8 +34,9 @@ def stored_evidence(state: State, broker_id: int) -> BrokerEvidence:
 def may_serve_while_stalled(state: State, broker_id: int) -> bool:
     """Whether the broker is stalled, and nothing shows that it has stopped serving what it leads."""
     signs = signs_of(state, broker_id)
-    is_only_stalled = signs is not None and signs.names == [Sign.STALLED]
-    return is_only_stalled and not stored_evidence(state, broker_id).has_stopped_copying
+    if signs is None or not signs.is_stalled or signs.unreachable_ports:
+        return False
+    return not stored_evidence(state, broker_id).has_stopped_copying
 
 
 def stalled_brokers(state: State) -> set[int]:

@@ -53,7 +53,7 @@ CRASH_DETECTION = Setting(
 DEMOTION = Setting(
     "demote_brokers_on",
     (Sign.STALLED.value, Sign.UNREACHABLE.value),
-    "A broker whose disks all hang, or whose port cannot be reached, loses its leaderships.",
+    "A broker that is found to have hung disks or an unreachable port loses its leaderships.",
 )
 DEMOTION_COST = (
     "Degraded brokers are demoted, unless you set demote_brokers_on=[] in node.toml. "
