@@ -80,6 +80,13 @@ def test_no_single_lasting_fault_costs_more_than_under_kafkas_rules(fault):
     assert failures(histories_with(fault)) == {}
 
 
+@pytest.mark.parametrize("start", ["replicas=2 partitions=2:", "replicas=3 partitions=3: stop 13,"])
+def test_a_leader_that_is_cut_off_for_a_while_does_not_get_a_serving_stalled_broker_demoted(start):
+    setup = "elr=1 auto_demotion=1 lag_s=10 preferred_interval_s=300"
+    history = parse_history(f"{setup} {start} stall 11, load 20, cut 12, load 20, repair 12, load {FAULT_S}")
+    assert costs_on(YaktController, history) == costs_on(KafkaController, history)
+
+
 def test_an_outage_is_counted_until_another_leader_takes_writes():
     history = parse_history(f"replicas=3 auto_demotion=1: block 11!, load {FAULT_S}")
     assert costs_on(KafkaController, history) == [Cost(0, 0, FAULT_S, FAULT_S)]

@@ -32,8 +32,8 @@ class SignReferee:
     def _note_drops(self, old, new):
         kept = set(old.isr).intersection(new.isr)
         for follower in set(old.isr) - kept:
-            self.dropped_at[follower] = self.world.now
-            if len(kept) > 1:
+            if len(kept) > 1:  # Otherwise the leader may be the faulty one.
+                self.dropped_at[follower] = self.world.now
                 self.dropped_by[follower].add(old.leader)
 
     def check(self):
