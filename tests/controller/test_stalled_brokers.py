@@ -153,7 +153,15 @@ def test_a_stalled_broker_gets_no_leadership_that_another_replica_can_take():
 
 
 @pytest.mark.parametrize(
-    "line", ["BROKER DEMOTE 0", "CONFIG SET broker/0 yakt.demoted=true", "PARTITION LEADER t:1", "PARTITION ELECT"]
+    "line",
+    [
+        "BROKER DEMOTE 0",
+        "CONFIG SET broker/0 yakt.demoted=true",
+        "PARTITION LEADER t:1",
+        "PARTITION ELECT",
+        "PARTITION REASSIGN t:1 replicas=[1,2]",
+        "BROKER FENCE 0",
+    ],
 )
 def test_the_operator_can_depose_a_stalled_broker_and_is_warned(line):
     fleet = recommended()

@@ -12,7 +12,7 @@ from typing import Any
 from yakt.controller import access_warnings
 from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.partition_jobs import LOOKUP_MAX
-from yakt.image.demotion import may_serve_while_stalled
+from yakt.image.demotion import may_serve_while_stalled, stalled_brokers
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, is_unclean_election_allowed
 from yakt.image.lookups import find_broker, find_partition, find_topic
 from yakt.image.min_isr import Minimums
@@ -56,10 +56,14 @@ def add_warning(pairs: Pairs, sentences: Iterable[str]) -> None:
 def deposing_stalled(state: State, leaders: Iterable[int]) -> Iterator[str]:
     """The warning for a command that deposes these leaders. Only the first that may serve while stalled is named."""
     if stalled := [leader for leader in leaders if may_serve_while_stalled(state, leader)]:
-        yield (
-            f"Broker {min(stalled)} is stalled, so it does not learn of a new leader, and can go on acknowledging "
-            "records with acks=1 that are then lost: kill its process."
-        )
+        yield _stalled_leader(min(stalled))
+
+
+def _stalled_leader(broker_id: int) -> str:
+    return (
+        f"Broker {broker_id} is stalled, so it does not learn of a new leader, and can go on acknowledging records "
+        "with acks=1 that are then lost: kill its process."
+    )
 
 
 def _many(count: int, noun: str) -> str:
@@ -81,6 +85,9 @@ class _Harm:
         self._state = state
         self._minimums = Minimums(state, context.settings.min_insync_replicas)
         self._unclean = self._offline = self._below_min_isr = 0
+        self._stalled = {one for one in stalled_brokers(state) if may_serve_while_stalled(state, one)}
+        """Read in advance, because a fencing ends the signs."""
+        self._deposed: set[int] = set()
 
     def count(self, records: Iterable[Record]) -> None:
         state, minimum_of = self._state, self._minimums.of
@@ -94,6 +101,8 @@ class _Harm:
             # put another one into the ISR without electing it: that one leads as soon as its broker is back.
             if after.isr and all(one not in before.isr and one not in before.elr for one in after.isr):
                 self._unclean += 1
+            if before.leader in self._stalled and after.leader not in (before.leader, NO_LEADER):
+                self._deposed.add(before.leader)
             if after.leader == NO_LEADER:
                 self._offline += before.leader != NO_LEADER
             elif len(after.isr) < minimum_of(after):
@@ -105,6 +114,8 @@ class _Harm:
                 f"This is an unclean leader election for {_many(self._unclean, 'partition')}: acknowledged records "
                 "that the chosen replica has not copied are lost for good."
             )
+        if self._deposed:
+            yield _stalled_leader(min(self._deposed))
         if self._offline:
             yield f"This takes {_many(self._offline, 'partition')} offline: clients can neither write nor read there."
         if self._below_min_isr:
