@@ -169,6 +169,15 @@ def test_a_standalone_replacement_asks_again_if_it_restarts_before_its_first_rec
     cluster.run("expect 3 voters=1,2,3")
 
 
+def test_an_empty_node_that_follows_a_leader_of_another_bootstrap_reports_no_leader():
+    """HEALTH then shows the obstacle, with the advice to empty the node."""
+    run(
+        USED,
+        "crash 3; standalone 3; election 3 1 leader=2; restart 3; run 5s",
+        "expect 3 obstacle=CLUSTER_EXISTS:1,2 leader_lost=True",
+    )
+
+
 def test_a_replacement_whose_own_election_has_left_it_in_a_later_epoch_joins_once_it_is_emptied():
     run(
         USED,

@@ -51,6 +51,12 @@ def test_the_voters_bootstrap_once_the_spare_node_that_went_first_is_emptied() -
     assert "the wanted voters would not bootstrap" in str(outcome.excuses)
 
 
+def test_a_node_that_knows_another_leader_of_the_same_epoch_joins_once_it_is_emptied() -> None:
+    outcome = simulate(810749, events=1000)
+    assert not outcome.check, outcome.message
+    assert "the epoch of another bootstrap" in str(outcome.excuses)
+
+
 def test_a_node_whose_bootstrap_was_overtaken_joins_once_it_is_emptied() -> None:
     outcome = simulate(701083, events=1000)
     assert not outcome.check, outcome.message

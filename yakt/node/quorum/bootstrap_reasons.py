@@ -25,8 +25,8 @@ def describe(obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], m
             return Reason(
                 ReasonCode.NEW_CLUSTER_WAITS,
                 f"this node has no log, and waits to join the cluster that it has found on {names}: HEALTH on node "
-                f"{obstacle.nodes[0]} says why that cluster has no leader. If it does have one, an earlier bootstrap "
-                "has left this node in a later epoch: stop this node, move its data directory away, and start it. To "
+                f"{obstacle.nodes[0]} says why that cluster has no leader. If it does have one, this node is stuck in "
+                "the epoch of another bootstrap: stop this node, move its data directory away, and start it. To "
                 "give up that cluster's metadata for an empty cluster, do that on the nodes that have a log",
             )
         case Cause.NO_ANSWER:

@@ -130,9 +130,14 @@ def _check_empty_nodes_join(simulation: Simulation, limit: float) -> None:
 
 
 def _empty_if_ahead(simulation: Simulation, node: SimulatedNode, leader: SimulatedNode) -> None:
-    """Empty an observer that has a higher epoch from another bootstrap. It may neither forget that nor pass it on."""
+    """Empty an observer that has the epoch of another bootstrap, as HEALTH advises.
+
+    The node may neither forget that epoch nor pass it on, and cannot accept a second leader for it.
+    """
     is_voter = node.key in leader.checker.voters_of(leader.disk)
-    if node.lineage is not leader.lineage and node.epoch > leader.epoch and not is_voter:
+    knows_other_leader = node.epoch == leader.epoch and node.disk.quorum_state.leader_id not in (None, leader.id)
+    is_stuck = node.epoch > leader.epoch or knows_other_leader
+    if node.lineage is not leader.lineage and is_stuck and not is_voter:
         simulation.lineages.excuse("an observer without a log was emptied, since it had the epoch of another bootstrap")
         node.crash("to be emptied")
         node.replace_disk()
