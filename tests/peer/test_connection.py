@@ -423,7 +423,7 @@ async def test_a_late_answer_does_not_count_for_the_next_ping(autojump_clock):
             await here.send_all(frame(PeerApi.PING, PingResponse(), correlation))
         await trio.testing.wait_all_tasks_blocked()
         nursery.cancel_scope.cancel()
-    assert measured == pytest.approx([1.0])
+    assert measured == pytest.approx([1.5]), "the first ping took that long, and the second only waited behind it"
 
 
 async def test_round_trips_are_measured_once_a_second_even_after_a_dropped_answer(autojump_clock):
@@ -432,7 +432,7 @@ async def test_round_trips_are_measured_once_a_second_even_after_a_dropped_answe
     asker = side(there, dialled=True, round_trip_measured=lambda _, seconds: measured.append(seconds))
     async with trio.open_nursery() as nursery:
         nursery.start_soon(asker.connection.run)
-        delays = [0.3, 0.1, 0.1, 2.0, None, 0.2]
+        delays = [0.3, 0.1, 0.1, 0.9, None, 0.2]
         while delays:
             ping = codec.decode((await here.receive_some())[4:], 1)
             delay = 0.001
@@ -444,5 +444,5 @@ async def test_round_trips_are_measured_once_a_second_even_after_a_dropped_answe
                 await here.send_all(frame(PeerApi.PING, PingResponse(), ping.correlation))
         await trio.testing.wait_all_tasks_blocked()
         nursery.cancel_scope.cancel()
-    assert measured == pytest.approx([0.3, 0.1, 0.1, 2.0, 0.2])
-    assert sent_at == pytest.approx([0, 0.3, 0.4, 1.4, 3.4, 13.4])
+    assert measured == pytest.approx([0.3, 0.1, 0.1, 0.9, 0.2])
+    assert sent_at == pytest.approx([0, 0.3, 0.4, 1.4, 2.4, 3.4])

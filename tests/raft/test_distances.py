@@ -53,15 +53,6 @@ def test_a_leader_that_has_answered_no_ping_gets_as_much_time_as_the_farthest_vo
     assert distances_of({3: 0.001}).timeouts_with(2) == DEFAULTS
 
 
-def test_a_leader_whose_pings_were_lost_gets_that_time_until_its_samples_are_recent_again():
-    distances = distances_of({2: 0.001, 3: 0.3})
-    for now in (10.0, 11.0, 12.0):
-        distances.on_measured(now, 3, 0.3)
-        assert distances.timeouts_with(2) == DEFAULTS.stretched(0.3)
-        distances.on_measured(now, 2, 0.001)
-    assert distances.timeouts_with(2) == DEFAULTS
-
-
 def test_only_connected_voters_lengthen_the_timeouts_of_elections():
     distances = distances_of({2: 0.001, 3: 0.08, 4: 0.7})
     distances.on_disconnected(3)

@@ -83,7 +83,9 @@ class PeerConnection:
         self._turn_ended = turn_ended
         self._bytes_arrived = bytes_arrived
         self._round_trip_measured = round_trip_measured
-        self._awaited_ping: int | None = None
+        self._pings_sent_at: dict[int, float] = {}
+        """By correlation id, the measuring pings since the last one that was answered."""
+        self._round_trip = 0.0
         self._ping_answered = trio.Event()
         self._outbox = Outbox(limits.outbox_bytes_max, direct_write(stream))
         self._outbox_filled = trio.Event()
@@ -189,7 +191,9 @@ class PeerConnection:
             elif frame.correlation == PROBE_CORRELATION and self._on_probe_answered is not None:
                 on_answer, self._on_probe_answered = self._on_probe_answered, None
                 on_answer()
-            elif frame.correlation == self._awaited_ping:
+            elif frame.correlation in self._pings_sent_at:
+                self._round_trip = self._heard - self._pings_sent_at[frame.correlation]
+                self._pings_sent_at.clear()  # A peer that was paused answers all of them, which is only one sample.
                 self._ping_answered.set()
             return  # the time at which a response came is noted already
         if codec.is_request(message) is self.dialled:
@@ -234,14 +238,17 @@ class PeerConnection:
             return
         for number, correlation in enumerate(itertools.cycle(MEASURING_CORRELATIONS), 1):
             sent_at = trio.current_time()
-            self._awaited_ping = correlation
+            self._pings_sent_at[correlation] = sent_at
             self._ping_answered = trio.Event()
-            if self.send_request(PingRequest(), correlation):
-                # A peer whose queue is full drops its answer. That must not end the measurements for good.
-                with trio.move_on_after(self._limits.silence_timeout_s):
-                    await self._ping_answered.wait()
-                    self._round_trip_measured(self.node, self._heard - sent_at)
-                    self._turn_ended()
+            self.send_request(PingRequest(), correlation)
+
+            # A full queue at either end drops a ping. The next one is still sent on time, because the link may have
+            # become too slow for the present timeouts.
+            with trio.move_on_after(PING_EVERY_S):
+                await self._ping_answered.wait()
+            if self._ping_answered.is_set():
+                self._round_trip_measured(self.node, self._round_trip)
+                self._turn_ended()
 
             # The first pings follow one another at once, because a node that has just started may be slow to answer.
             if number >= SAMPLES:

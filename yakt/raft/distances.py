@@ -16,8 +16,6 @@ from yakt.ids import Instant, NodeId
 PING_EVERY_S = 1.0
 SAMPLES = 3
 """A link's round trip is the shortest of this many pings, so that a lost packet or a busy moment does not count."""
-OUTDATED_S = (SAMPLES + 1) * PING_EVERY_S
-"""A sample is normally replaced within this time. If it is not, a ping was lost, and the link may have grown since."""
 STALE_S = 15.0
 """A node that has answered no ping for this long has no current round trip."""
 LONG_LINK_S = 0.025
@@ -88,8 +86,7 @@ class Distances:
         self._me = me
         self._voters = voters
         self._samples: dict[NodeId, list[float]] = {}
-        self._sampled_at: dict[NodeId, list[Instant]] = {}
-        self._outdated: set[NodeId] = set()
+        self._measured_at: dict[NodeId, Instant] = {}
         self._disconnected: set[NodeId] = set()
         self._timeouts_with: dict[NodeId, Timeouts] = {}
 
@@ -99,7 +96,7 @@ class Distances:
 
     def current(self, now: Instant) -> dict[NodeId, float]:
         """The round trips to the nodes that are connected and answer pings, by ascending id."""
-        answering = {node for node, times in self._sampled_at.items() if now - times[-1] < STALE_S}
+        answering = {node for node, measured_at in self._measured_at.items() if now - measured_at < STALE_S}
         return {node: self.to(node) for node in sorted(answering - self._disconnected)}
 
     def timeouts_with(self, node: NodeId) -> Timeouts:
@@ -108,8 +105,8 @@ class Distances:
         They suit the round trip to it, or to a majority if that is longer. A follower beside its leader gains nothing
         from giving up early, if the voters that it needs for an election still wait.
 
-        A node without recent samples may be as far away as the farthest voter. With shorter timeouts, a follower whose
-        ping was lost would give up on a distant leader again and again.
+        A node that has answered no ping yet may be as far away as the farthest voter. With shorter timeouts, a
+        follower whose first ping was lost would give up on a distant leader again and again.
         """
         return self._timeouts_with.get(node, self.timeouts)
 
@@ -130,14 +127,13 @@ class Distances:
     def on_measured(self, now: Instant, node: NodeId, seconds: float) -> None:
         """A ping was answered after this time."""
         self._samples[node] = [*self._samples.get(node, ()), min(seconds, STALE_S)][-SAMPLES:]
-        self._sampled_at[node] = [*self._sampled_at.get(node, ()), now][-SAMPLES:]
-        self._outdated = {other for other, times in self._sampled_at.items() if now - times[0] > OUTDATED_S}
+        self._measured_at[node] = now
         self._disconnected.discard(node)
 
         # Voters are expected to return. Observers come and go, so remembering them would be unbounded.
         for observer in self._samples.keys() - self._voters:
-            if now - self._sampled_at[observer][-1] >= STALE_S:
-                del self._samples[observer], self._sampled_at[observer]
+            if now - self._measured_at[observer] >= STALE_S:
+                del self._samples[observer], self._measured_at[observer]
                 self._disconnected.discard(observer)
         self._update()
 
@@ -168,8 +164,4 @@ class Distances:
         # Every fetch needs timeouts, so they are computed here, once for each ping.
         stretched = self.configured.stretched
         self.timeouts = stretched(self.to_farthest_voter)
-        self._timeouts_with = {node: stretched(self._round_trip_to_allow_for(node)) for node in self._samples}
-
-    def _round_trip_to_allow_for(self, node: NodeId) -> float:
-        known = max(self.to(node), self.to_majority)
-        return max(known, self.to_farthest_voter) if node in self._outdated else known
+        self._timeouts_with = {node: stretched(max(self.to(node), self.to_majority)) for node in self._samples}

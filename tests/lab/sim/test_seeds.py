@@ -63,7 +63,7 @@ def test_a_node_whose_bootstrap_was_overtaken_joins_once_it_is_emptied() -> None
     assert "its own bootstrap had left it ahead" in str(outcome.excuses)
 
 
-@pytest.mark.parametrize("seed", [12130, 700453])
+@pytest.mark.parametrize("seed", [12130, 700453, 814618])
 def test_a_distant_leader_stays_although_a_follower_has_not_measured_its_link(seed: int) -> None:
     outcome = simulate(seed, events=1000)
     assert not outcome.check, outcome.message

@@ -458,7 +458,8 @@ class SimulatedNode(ABC):
         if not self.can_run_now(self.receive_ping, source, ping):
             return
         if ping.is_answer:
-            self.handle(RoundTripMeasured(source, self._pinger.on_answer(source, ping)))
+            if (seconds := self._pinger.on_answer(source, ping)) is not None:
+                self.handle(RoundTripMeasured(source, seconds))
         else:
             self._send_ping(source, ping._replace(is_answer=True))
 
@@ -575,12 +576,14 @@ class SimulatedNode(ABC):
         """Whether the effect stores this node's own election, after a message from one of its voters that has no log.
 
         That voter's vote counts in this lineage, even if it has heard another lineage's epoch. Where candidates
-        compete for the bootstrap, so does the epoch that it has got from a rival.
+        compete for the bootstrap, so does the epoch that it has got from a rival. In other runs, a wrong file can
+        create such a rival too, which counts as one until it has committed a record.
         """
         is_own_election = (
             type(effect) is do.SaveElection and effect.voted == self.key and effect.leader_id in (None, self.id)
         )
-        is_rivals_epoch = type(effect) is do.SaveElection and self.checker.has_rival_candidates
+        is_from_rival = self.checker.has_rival_candidates or not sender.lineage.checker.committed_end
+        is_rivals_epoch = type(effect) is do.SaveElection and is_from_rival
         return (is_own_election or is_rivals_epoch) and sender.empty_disk in self.checker.voters_of(self.disk)
 
     def end_step(self) -> None:

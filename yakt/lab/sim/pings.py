@@ -12,8 +12,6 @@ from yakt.ids import Instant, NodeId
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.raft.distances import PING_EVERY_S, SAMPLES
 
-GIVE_UP_S = 10.0
-
 
 class Ping(NamedTuple):
     """A ping, or its answer. `number` counts the pings on one connection."""
@@ -25,12 +23,13 @@ class Ping(NamedTuple):
 
 @attrs.define
 class Pinger:
-    """Keeps at most one ping in flight to each peer of one process. `now` is the clock of that process."""
+    """Pings each peer of one process once a second. `now` is the clock of that process."""
 
     scheduler: Scheduler
     now: Callable[[], Instant]
     send: Callable[[NodeId, Ping], None]
     _last: dict[NodeId, Ping] = attrs.Factory(dict)
+    _answered_at: dict[NodeId, Instant] = attrs.Factory(dict)
 
     def start(self, peer: NodeId) -> None:
         """A connection has been opened."""
@@ -39,18 +38,22 @@ class Pinger:
     def stop(self) -> None:
         """The process has ended."""
         self._last.clear()
+        self._answered_at.clear()
 
-    def on_answer(self, peer: NodeId, answer: Ping) -> float:
-        """Return the round trip, and plan the next ping."""
-        seconds = self.now() - answer.sent_at
-        pause = 0.0 if answer.number < SAMPLES else max(0.0, PING_EVERY_S - seconds)
-        self.scheduler.after(pause, self._ping_again, peer, answer._replace(is_answer=False))
-        return seconds
+    def on_answer(self, peer: NodeId, answer: Ping) -> float | None:
+        """Return the round trip; None if another answer has arrived since this ping was sent."""
+        now = self.now()
+        if answer.sent_at < self._answered_at.get(peer, answer.sent_at):
+            return None
+        self._answered_at[peer] = now
+        if answer.number < SAMPLES:
+            self.scheduler.after(0.0, self._ping_again, peer, answer._replace(is_answer=False))
+        return now - answer.sent_at
 
     def _ping(self, peer: NodeId, number: int) -> None:
         ping = self._last[peer] = Ping(number, self.now())
         self.send(peer, ping)
-        self.scheduler.after(GIVE_UP_S, self._ping_again, peer, ping)
+        self.scheduler.after(PING_EVERY_S, self._ping_again, peer, ping)
 
     def _ping_again(self, peer: NodeId, previous: Ping) -> None:
         if self._last.get(peer) == previous:
