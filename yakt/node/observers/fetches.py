@@ -82,7 +82,7 @@ class Observers:
         """Release parked fetches until cancelled."""
         async with trio.open_nursery() as nursery:
             start_supervised(nursery, "fetch timeouts", self._release_in_time)
-            start_supervised(nursery, "judging brokers' logs", self.foreign.keep_confirming)
+            start_supervised(nursery, "judging foreign logs", self.foreign.keep_confirming)
             start_supervised(nursery, "storing foreign logs", self.foreign.keep_saving)
             start_supervised(nursery, "shared responses", self._drop_unused)
             start_supervised(nursery, "fetches at a leader change", self._release_at_leader_change, leadership)
