@@ -89,7 +89,8 @@ def test_a_producer_may_ask_for_its_next_epoch_twice(producer: Producer) -> None
 
 
 def test_a_timeout_aborts_and_fences(producer: Producer, leader: Wire, topic: str) -> None:
-    assert (producer.init(100), producer.add()) == (0, 0)
+    # A real coordinator also has only this long to replicate the transaction's state.
+    assert (producer.init(1000), producer.add()) == (0, 0)
     producer.wait("CompleteAbort")
     assert (producer.described().producer_epoch, leader.list_offset(topic, isolation=1).offset) == (2, 1)
     assert (producer.send(b"late"), producer.end(commits=True)) == (E.INVALID_PRODUCER_EPOCH, E.PRODUCER_FENCED)
