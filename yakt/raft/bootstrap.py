@@ -145,11 +145,13 @@ class Bootstrap:
         Both nodes come to the same result. Fewer voters go first, because they need fewer nodes to be running.
         """
         me = self._trust.me.id
+        own_voters = self._trust.voters.ids
         if node not in hello.voters or me in hello.voters:
             return False
+        if self.needs_all_votes and not set(own_voters).isdisjoint(hello.voters):
+            return False  # The common voters choose between the two, and that node may never get their votes.
         if me not in hello.named_in_file:
             return True  # That node does not ask this one, so it would not wait.
-        own_voters = self._trust.voters.ids
         return (len(hello.voters), hello.voters) < (len(own_voters), own_voters)
 
     def _is_reconnecting(self, node: NodeId) -> bool:

@@ -57,6 +57,16 @@ def test_a_node_that_knows_another_leader_of_the_same_epoch_joins_once_it_is_emp
     assert "the epoch of another bootstrap" in str(outcome.excuses)
 
 
+def test_empty_voters_do_not_wait_for_a_rival_that_needs_their_own_votes() -> None:
+    outcome = simulate(916161, events=1000)
+    assert not outcome.check, outcome.message
+
+
+def test_empty_voters_that_are_cut_off_from_the_restored_node_go_on_when_it_is_back() -> None:
+    outcome = simulate(919768, events=1000)
+    assert not outcome.check, outcome.message
+
+
 def test_a_node_whose_bootstrap_was_overtaken_joins_once_it_is_emptied() -> None:
     outcome = simulate(701083, events=1000)
     assert not outcome.check, outcome.message

@@ -99,6 +99,11 @@ def _check_restore_of_one_node(simulation: Simulation, late: float, unit: float)
 
 
 def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:
+    # Just after a restore of one node, the other voters are a majority that has stored nothing, and must not lead.
+    main = simulation.lineages.main
+    with_log = {node.id for node in simulation.nodes.values() if node.lineage is main and node.disk.end_offset}
+    if main.checker.start.offset and with_log and with_log.isdisjoint(members):
+        return False
     return simulation.operator.can_go_on([node for node in simulation.nodes.values() if node.id not in members])
 
 
