@@ -150,8 +150,8 @@ class Bootstrap:
             return False
         if self.needs_all_votes and not set(own_voters).isdisjoint(hello.voters):
             return False  # The common voters choose between the two, and that node may never get their votes.
-        if me not in hello.named_in_file:
-            return True  # That node does not ask this one, so it would not wait.
+        if hello.voters == (node,) and me not in hello.named_in_file:
+            return True  # That node does not ask this one, and has no other voter that might wait for this one.
         return (len(hello.voters), hello.voters) < (len(own_voters), own_voters)
 
     def _is_reconnecting(self, node: NodeId) -> bool:

@@ -57,13 +57,19 @@ def test_a_node_that_knows_another_leader_of_the_same_epoch_joins_once_it_is_emp
     assert "the epoch of another bootstrap" in str(outcome.excuses)
 
 
-def test_empty_voters_do_not_wait_for_a_rival_that_needs_their_own_votes() -> None:
-    outcome = simulate(916161, events=1000)
+@pytest.mark.parametrize("seed", [916161, 1000003946])
+def test_empty_voters_with_wrong_files_do_not_wait_for_each_other(seed: int) -> None:
+    outcome = simulate(seed, events=1000)
     assert not outcome.check, outcome.message
 
 
 def test_empty_voters_that_are_cut_off_from_the_restored_node_go_on_when_it_is_back() -> None:
     outcome = simulate(919768, events=1000)
+    assert not outcome.check, outcome.message
+
+
+def test_an_only_voter_that_loses_its_disk_before_its_first_record_may_repeat_an_epoch() -> None:
+    outcome = simulate(1000015763, events=1000)
     assert not outcome.check, outcome.message
 
 

@@ -127,7 +127,7 @@ class Checker:
         self.excuse = ""
         """Why the violation in `split` was excused."""
         self.leaders: dict[Epoch, NodeId] = {}
-        self._elected: set[Epoch] = set()
+        self._elected: dict[Epoch, ReplicaKey] = {}
         self._messages = MessageChecks(self._record_named_leader)
         self.has_rival_candidates = False
         """Whether empty voters may elect the leaders of several lineages, and so name one of another lineage."""
@@ -271,9 +271,12 @@ class Checker:
         """A node has become leader, and has appended at most its LeaderChange."""
         self.rolled_back.voted(node.key, node.disk, node.epoch, node.disk)  # The copy may be that of a candidate.
         self._record_leader(node.epoch, node.id)
-        if node.epoch in self._elected:
+        # An only voter that has lost its disk before the first commit starts anew, and nobody knows its old epochs.
+        earlier_disk = self._elected.get(node.epoch)
+        starts_anew = earlier_disk != node.key and len(self.first_voters) == 1 and not self.committed_end
+        if earlier_disk is not None and not starts_anew:
             raise ViolationError("S1 ElectionSafety", f"node {node.id} is elected in epoch {node.epoch} a second time")
-        self._elected.add(node.epoch)
+        self._elected[node.epoch] = node.key
         # If a later epoch has a leader this one may lack what that leader committed. It cannot commit anything.
         end = max((end for epoch, end in self._committed_in.items() if epoch < node.epoch), default=self.start.offset)
         if node.disk.hash_at(end) != self.committed[end][1]:
