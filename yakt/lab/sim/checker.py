@@ -183,7 +183,7 @@ class Checker:
                 self.first_voters[node.id] = node.key
 
     def fix_first_voters(self, voters: Iterable[ReplicaKey]) -> None:
-        """These disks were formatted as the voters, or have elected the first leader. No other takes their place."""
+        """Record for good which disks were formatted as the voters, or have elected the first leader."""
         self.first_voters = {voter.id: voter for voter in sorted(voters)}
         self._are_first_voters_fixed = True
 
