@@ -87,6 +87,16 @@ def test_which_messages_are_dropped(this, sender):
     assert dropped == set(DROPPED.get((this, sender), "").split())
 
 
+@pytest.mark.parametrize("epoch", [EPOCH, EPOCH + 1])
+@pytest.mark.parametrize(("leader", "lineage", "is_dropped"), [(3, OURS, False), (3, THEIRS, True), (4, OURS, True)])
+def test_an_empty_voter_is_believed_only_about_a_voter_of_this_lineage(epoch, leader, lineage, is_dropped):
+    replica = Replica.make(election=ElectionState(EPOCH), log=LOGS["log"])
+    replica.step(PeerMet(key(2), (), KRAFT_VERSIONS, standing=PeerState(None, (1, 2, 3), -1)))
+    replica.step(PeerMet(key(leader), (), KRAFT_VERSIONS, standing=PeerState(lineage, (1, 2, 3), -1)))
+    hearsay = VoteResponse(leader_id=leader, epoch=epoch, granted=False)
+    assert replica.core.quorum.trust.drops(Effects(replica.now), 2, hearsay, EPOCH, None) == is_dropped
+
+
 def test_each_rule_names_a_transcript():
     text = Path(rules.__file__).read_text()
     named = re.findall(r"^    \(OwnLog\..*  # (\w+)$", text, re.MULTILINE)

@@ -83,3 +83,9 @@ def test_a_node_whose_bootstrap_was_overtaken_joins_once_it_is_emptied() -> None
 def test_a_distant_leader_stays_although_a_follower_has_not_measured_its_link(seed: int) -> None:
     outcome = simulate(seed, events=1000)
     assert not outcome.check, outcome.message
+
+
+@pytest.mark.parametrize("seed", [816960, 1100009997])
+def test_an_empty_voter_does_not_pass_a_leader_from_one_cluster_to_another(seed: int) -> None:
+    outcome = simulate(seed, events=1000)
+    assert not outcome.check, outcome.message
