@@ -34,7 +34,7 @@ def build(root: Path) -> None:
                 if (ROOT / source).is_dir():
                     shutil.copytree(ROOT / source, target, ignore=shutil.ignore_patterns("__pycache__"))
                 else:
-                    Path(target).mkdir(exist_ok=True)
+                    Path(target).mkdir(parents=True, exist_ok=True)
                     shutil.copy(ROOT / source, target)
         else:
             assert name == "RUN"
