@@ -109,6 +109,20 @@ class TestAfterInit(Reboots):
         cluster.run("systemctl start yakt")
         cluster.wait_until_whole()
 
+    def test_a_reload_keeps_the_process_and_the_journal_has_the_priority_of_an_exit(self, cluster):
+        guest = cluster.guests[0]
+        processes = cluster.service("MainPID")
+        guest.run("systemctl reload yakt")
+        cluster.wait_until_whole()
+        assert cluster.service("MainPID") == processes
+
+        guest.run("mv /etc/yakt/node.toml /etc/yakt/away; ! systemctl restart yakt")
+        guest.run("mv /etc/yakt/away /etc/yakt/node.toml; systemctl restart yakt; journalctl --sync")
+        warnings = guest.run("journalctl -u yakt -p warning")
+        assert "/etc/yakt/node.toml" in warnings
+        assert "[info" not in warnings
+        cluster.wait_until_whole()
+
 
 class TestAfterMigration(Reboots):
     @pytest.fixture
