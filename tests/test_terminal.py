@@ -65,7 +65,7 @@ shell = os.getpgrp()
 
 async def job():
     os.setpgid(0, 0)
-    os.tcsetpgrp(0, os.getpgrp())
+    os.tcsetpgrp(0, FIRST_OWNER)
     keyboard = yakt.terminal.Keyboard()
     os.tcsetpgrp(0, shell)  # Ctrl-Z and bg
     os.write(keys, b"typed\\n")
@@ -83,5 +83,6 @@ signal.signal(signal.SIGHUP, signal.SIG_IGN)
 """
 
 
-def test_a_job_in_the_background_is_not_suspended_and_reads_again_in_the_foreground():
-    assert printed(JOB_CONTROL, start_new_session=True) == "typed"
+@pytest.mark.parametrize("owner", ["os.getpgrp()", "shell"], ids=["after Ctrl-Z and bg", "started with &"])
+def test_a_job_in_the_background_is_not_suspended_and_reads_in_the_foreground(owner):
+    assert printed(JOB_CONTROL.replace("FIRST_OWNER", owner), start_new_session=True) == "typed"
