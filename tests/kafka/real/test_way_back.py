@@ -89,10 +89,8 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
     assert "no errors found" in await yakt("log", "--verify", str(data))
 
 
-async def test_two_disks_that_are_replaced_under_kafka_vote_when_yakt_is_back(
-    kafka_tools: Callable[[str], Tools], tmp_path: Path
-) -> None:
-    tools = kafka_tools(NEWEST)
+async def cluster_that_leaves_for_kafka(tools, tmp_path):
+    """The configurations of three stopped nodes, and Kafka's controllers for their directories."""
     configs = [attrs.evolve(one, http=None) for one in dev_configs(tmp_path, nodes=3, base_port=0)]
     async with open_cluster(configs, tmp_path, lambda line: None) as cluster:
         await start(cluster, 1, 2, 3)
@@ -106,6 +104,59 @@ async def test_two_disks_that_are_replaced_under_kafka_vote_when_yakt_is_back(
         )
         for one in configs
     ]  # fmt: skip
+    return configs, controllers
+
+
+def log_size(controller):
+    return sum(segment.stat().st_size for segment in controller.data.glob("*/*.log"))
+
+
+async def test_a_voter_that_missed_the_time_under_kafka_votes_again_by_the_manuals_steps(kafka_tools, tmp_path):
+    configs, controllers = await cluster_that_leaves_for_kafka(kafka_tools(NEWEST), tmp_path)
+    async with open_cluster(configs, tmp_path, lambda line: None) as cluster:
+        # A restore, as in the migration of combined servers, gives the lineage a name that Kafka does not keep.
+        for config in configs:
+            config.node.data.rename(tmp_path / f"old{config.node.id}")
+        await restore(cluster.node(1), tmp_path / "old1", "--one-node")
+        await start(cluster, 1, 2, 3)
+        await wait_for_all_voters(cluster)
+
+    majority = controllers[:2]
+    size_before = max(map(log_size, majority))
+    async with trio.open_nursery() as nursery:
+        try:
+            for controller in majority:
+                controller.start(nursery)
+            with trio.fail_after(START_S):
+                while min(map(log_size, majority)) <= size_before:  # noqa: ASYNC110 - processes
+                    await trio.sleep(0.1)
+            await processes.stop(majority, 60, lambda line: None)
+            for controller in majority:
+                await controller.wait_until("down")
+        finally:
+            processes.kill_all(majority)
+
+    async with open_cluster(configs, tmp_path, lambda line: None) as cluster:
+        await start(cluster, 1, 2)
+        await ok(cluster.node(1), "CONFIG SET broker/ log.retention.ms=888000 timeout=60000")
+        await start(cluster, 3)
+        with trio.fail_after(60):
+            while "other_lineage" not in str(await ask(cluster.node(3), "HEALTH")):  # noqa: ASYNC110 - a process
+                await trio.sleep(0.1)
+
+        await processes.stop([cluster.node(3)], 60, lambda line: None)
+        await cluster.node(3).wait_until("down")
+        configs[2].node.data.rename(tmp_path / "away")
+        await start(cluster, 3)
+        await ok(cluster.node(1), "QUORUM ENSURE id=3 timeout=60000")
+        await wait_for_all_voters(cluster)
+
+
+async def test_two_disks_that_are_replaced_under_kafka_vote_when_yakt_is_back(
+    kafka_tools: Callable[[str], Tools], tmp_path: Path
+) -> None:
+    tools = kafka_tools(NEWEST)
+    configs, controllers = await cluster_that_leaves_for_kafka(tools, tmp_path)
     async with trio.open_nursery() as nursery:
         try:
             for controller in controllers:
