@@ -50,7 +50,7 @@ _MENTION = re.compile(
 _NEXT_ITEM = re.compile(rf' ((?:{_QUOTED}|[^ "])+?){_WORD_END}')
 _BEFORE_ADVICE = ("see ", "run ", "type ", "with ", ": ", "; ")
 """A single word such as STATUS could also be the name of a topic. It is a command only after one of these."""
-_OTHER_NODE = re.compile(r" on (that |a )?node")
+_OTHER_NODE = re.compile(r" on (that |a |each )?node")
 _SOME_BROKER = "--bootstrap-server BROKER"
 _SOME_NODE = {"--server": "HOST:PORT"}
 _PLACEHOLDER = "--server HOST:PORT"

@@ -47,6 +47,17 @@ def find_servers(option: str) -> tuple[Address, ...]:
     return parse_addresses(DEFAULT_SERVERS)
 
 
+def are_several_named(servers: Sequence[Address], option: str) -> bool:
+    """Whether the user has named several servers. DEFAULT_SERVERS are only places where a node may be."""
+    return len(servers) > 1 and bool(option or os.environ.get("YAKT_SERVER"))
+
+
+def is_voter_check(line: str) -> bool:
+    """Whether a line is `HEALTH voter=true`, which no server can answer for another."""
+    words = [word for word in line.lower().replace('"', "").split() if not word.startswith("@")]
+    return words[:1] == ["health"] and "voter=true" in words
+
+
 def choose_servers(servers: str | Sequence[Address] | None) -> Sequence[Address]:
     """The servers that a program names, as text or addresses; None stands for those of the command line."""
     if servers is None:

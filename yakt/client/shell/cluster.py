@@ -5,6 +5,7 @@ from typing import Literal
 
 import trio
 
+from yakt.client.every_voter import Verdict, ask_every_voter
 from yakt.client.login import Login
 from yakt.client.output import printable_line
 from yakt.client.replies import Reply, parse_line
@@ -102,6 +103,12 @@ class ShellConnection:
         if awaited.end is None:
             raise ConnectionError("the connection was lost before the reply: the command may have been carried out")
         return awaited.end
+
+    async def ask_every_voter(self, line: str) -> Verdict:
+        """Send a line with HEALTH to all servers, each over a connection of its own."""
+        return await trio.to_thread.run_sync(
+            ask_every_voter, line, self._routing.servers, self._tls, self._login, self._form, abandon_on_cancel=True
+        )
 
     async def close(self) -> None:
         """Close the connection, if there is one."""

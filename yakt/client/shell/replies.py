@@ -9,6 +9,7 @@ from yakt.client.exit_status import NOT_REACHED, UNKNOWN, USAGE, status_of_end
 from yakt.client.output import complain, printable_line
 from yakt.client.pages import Pages
 from yakt.client.replies import parse_line
+from yakt.client.servers import is_voter_check
 from yakt.client.shell.cluster import ShellConnection
 from yakt.client.translation import may_write, refuse_mistaken_option, translate_line
 from yakt.errors import NotReachedError
@@ -25,6 +26,7 @@ class ShellReplies:
 
     The end of a page is held back if the reply continues. All other lines are shown at once, so that replies and
     events stay in their order. `only_reads` is for an empty `--server`, where the cluster may be the wrong one.
+    `names_several` says that the user has named several servers.
     """
 
     def __init__(
@@ -34,9 +36,11 @@ class ShellReplies:
         renderer: "Renderer | None" = None,
         *,
         only_reads: bool = False,
+        names_several: bool = False,
     ) -> None:
         self._form = form
         self._only_reads = only_reads
+        self._names_several = names_several
         self._show = show
         self._renderer = renderer
         self._pages = Pages("")
@@ -85,6 +89,10 @@ class ShellReplies:
         if self._renderer is not None:
             line = self._renderer.begin(line)
             self._follow_up = self._renderer.follow_up
+        if self._names_several and is_voter_check(line):
+            verdict = await cluster.ask_every_voter(line)
+            self._show_end(verdict.end)
+            return verdict.status
         self._pages, self._end, self._is_within_page = Pages(line), None, False
         try:
             return await self._ask_all(cluster, nursery)

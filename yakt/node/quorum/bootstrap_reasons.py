@@ -19,7 +19,7 @@ def describe(obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], m
             return Reason(
                 ReasonCode.LOG_MISSING,
                 f"this node has no log, and will not bootstrap an empty cluster, because {names} had a log of this "
-                "cluster before. Check that the data disks are mounted on all nodes, and run HEALTH there",
+                "cluster before. Check that the data disks are mounted on all nodes, and run HEALTH on each node",
             )
         case Cause.CLUSTER_EXISTS:
             return Reason(
