@@ -192,6 +192,7 @@ TABLES = (
     "brokers",
     "closed",
     "evidence",
+    "certificates",
     "controllers",
     "topics",
     "topic_names",

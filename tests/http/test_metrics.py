@@ -43,7 +43,12 @@ async def test_the_dashboard_and_the_alerts_ask_for_metrics_that_exist(tmp_path:
         asked = set(re.findall(r"\b(?:yakt|process)_\w+", text))
         assert len(asked) > 10
         # A healthy voter has no samples of these. Tests of failures and of `yakt follow` ask for them.
-        only_in_trouble = {"yakt_health_codes", "yakt_broker_signs", "yakt_foreign_broker"}
+        only_in_trouble = {
+            "yakt_health_codes",
+            "yakt_broker_signs",
+            "yakt_foreign_broker",
+            "yakt_broker_certificate_expires_timestamp_seconds",
+        }
         assert asked - {"yakt_follow_last_fetch_seconds", *only_in_trouble} <= served, file
 
 

@@ -13,6 +13,7 @@ from yakt.batch import Endpoint, SnapshotHeader, Voter, Voters
 from yakt.errors import CodecError
 from yakt.ids import NodeId, Uuid
 from yakt.metadata import tags
+from yakt.metadata.certificates import BrokerCertificate, Validity
 from yakt.metadata.codec import decode, encode
 from yakt.metadata.records import BrokerEndpoint, NoOpRecord, Record, RegisterBrokerRecord, TopicRecord
 from yakt.metadata.rows import BrokerEvidence, ClosedBroker, RememberedRequest
@@ -69,6 +70,7 @@ EXAMPLES: list[Record] = [
     state_record(ROWS),
     state_record(StateTag(evidence=(BrokerEvidence(11, ("SSL",), (12,)),))),
     state_record(StateTag(evidence=(BrokerEvidence(11, has_stopped_copying=True),))),
+    state_record(StateTag(certificates=(BrokerCertificate(11, 5, Validity(256, 512)),))),
 ]
 
 

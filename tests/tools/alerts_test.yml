@@ -155,6 +155,23 @@ tests:
           - { labels: '{job="yakt"}', value: 1 }
           - { labels: '{job="yakt-2"}', value: 1 }
 
+  - name: the certificates of two brokers end after a minute, and only broker 12 gets a new one
+    interval: 30s
+    input_series:
+      - { series: 'yakt_broker_certificate_expires_timestamp_seconds{job="yakt", instance="a", broker="11"}', values: '60x10' }
+      - { series: 'yakt_broker_certificate_expires_timestamp_seconds{job="yakt", instance="b", broker="11"}', values: '60x10' }
+      - { series: 'yakt_broker_certificate_expires_timestamp_seconds{job="yakt", instance="a", broker="12"}', values: '60x1 stale' }
+    promql_expr_test:
+      - expr: count by (broker) (ALERTS{alertstate="firing", alertname="YaktBrokerCertificateExpires"})
+        eval_time: 0m
+        exp_samples:
+          - { labels: '{broker="11"}', value: 1 }
+          - { labels: '{broker="12"}', value: 1 }
+      - expr: count by (broker) (ALERTS{alertstate="firing", alertname="YaktBrokerCertificateExpires"})
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{broker="11"}', value: 1 }
+
   - name: a broker of another lineage is refused for two minutes
     interval: 30s
     input_series:

@@ -200,7 +200,16 @@ groups:
           summary: "{{ $labels.job }}: the certificate of node {{ $labels.instance }}, or a CA certificate in its chain, expires within two weeks."
           description: >-
             Rotate it: once it expires, nothing can connect to this node. `yakt health --server HOST:PORT`, with the address of
-            this node, names the file to replace; no restart is needed.
+            this node, names the file to replace. A node loads new files by itself, but a broker must be restarted to use its own.
+
+      - alert: YaktBrokerCertificateExpires
+        expr: min by (job, broker) (yakt_broker_certificate_expires_timestamp_seconds)
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: the certificate chain of broker {{ $labels.broker }} ends at {{ $value | humanizeTimestamp }}."
+          description: >-
+            After that, the broker cannot connect again, and its partitions go offline. Renew the certificate, install it, and
+            restart the brokers one at a time. `yakt health` says how.
 
       - alert: YaktPartitionsLeaderless
         expr: max by (job) (yakt_partitions_leaderless) > 0

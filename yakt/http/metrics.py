@@ -1,5 +1,6 @@
 """/metrics: the state of the quorum, the metadata and the listeners in Prometheus' text format."""
 
+import time
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
@@ -16,6 +17,7 @@ from yakt.line.declarations import COMMANDS
 from yakt.metadata.answers import Pairs
 from yakt.metadata.demotion import Demotion
 from yakt.node.interface import MetadataService, Traffic
+from yakt.queries.broker_certificates import expiring_certificates
 
 ROLES = ("unattached", "prospective", "candidate", "leader", "follower", "resigned")
 
@@ -272,6 +274,14 @@ class MetricsPage(Collector):
                 "timestamp in seconds."
             )
             yield _gauge("yakt_certificate_expires_timestamp_seconds", text, expires_at)
+        of_brokers = GaugeMetricFamily(
+            "yakt_broker_certificate_expires_timestamp_seconds",
+            "For each broker whose certificate chain expires soon or has expired, that time as a Unix timestamp.",
+            labels=["broker"],
+        )
+        for certificate in expiring_certificates(self._service.image, time.time()):
+            of_brokers.add_metric([str(certificate.id)], certificate.validity.expires_at)
+        yield of_brokers
 
     def _following(self) -> Iterator[Metric]:
         seconds = self._measurements.last_fetch_seconds

@@ -11,6 +11,7 @@ from yakt.image.row_records import OPTIONAL_SHIFT
 from yakt.image.shared_values import SharedValues
 from yakt.image.tables import Rows
 from yakt.metadata.acls import Acl
+from yakt.metadata.certificates import BrokerCertificate
 from yakt.metadata.features import METADATA_LEVEL, METADATA_VERSION
 from yakt.metadata.records import Record, ZkMigrationStateRecord
 from yakt.metadata.rows import (
@@ -77,6 +78,8 @@ class State(ABC):
     """By broker. `yakt.image.demotion.signs_of` leaves out the rows that are out of date."""
     evidence: Rows[int, BrokerEvidence]
     """By broker. A row outlasts restarts, and ends when the broker is unregistered."""
+    certificates: Rows[int, BrokerCertificate]
+    """By broker. A row ends when the broker is unregistered."""
     end_offset: int
     kraft_version: int
     """The level of kraft.version. It is written in control records (KIP-853), so it has no row in `features`."""

@@ -74,6 +74,7 @@ class ReasonCode(StrEnum):
     SECRET_PUBLISHED = auto()
     CONFIGS_DROPPED = auto()
     CERTIFICATE_EXPIRY = auto()
+    BROKER_CERTIFICATE_EXPIRY = auto()
     CERTIFICATE_REFUSED = auto()
     CERTIFICATE_NOT_REPLACED = auto()
     # Work that a node does not get done

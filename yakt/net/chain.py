@@ -24,12 +24,17 @@ class Link(msgspec.Struct, frozen=True):
     @classmethod
     def of(cls, certificate: Mapping[str, Any], file: Path) -> "Link":
         """Create a link from what `ssl.SSLSocket.getpeercert` or `ssl.SSLContext.get_ca_certs` returns."""
-        begins_at, expires_at = _seconds(certificate["notBefore"]), _seconds(certificate["notAfter"])
+        begins_at, expires_at = period_of(certificate)
         return cls(certificate["subject"], certificate["issuer"], begins_at, expires_at, file)
 
     @property
     def is_root(self) -> bool:
         return bool(self.subject == self.issuer)
+
+
+def period_of(certificate: Mapping[str, Any]) -> tuple[float, float]:
+    """When a certificate begins and expires, in seconds since 1970."""
+    return _seconds(certificate["notBefore"]), _seconds(certificate["notAfter"])
 
 
 def chain_of(certificate: Link, sent: Sequence[Link], believed: Sequence[Link], now: float) -> tuple[Link, ...]:
@@ -70,7 +75,11 @@ def time_problem(chain: Sequence[Link], now: float) -> str | None:
     if left_s > SOON_S:
         return None
     when = f"has expired at {end}" if left_s <= 0 else f"expires at {end}, in {_duration(left_s)}"
-    return f"{_name(first, chain)} {when}: replace {first.file}; no restart is needed"
+    option = "--renew" if first is chain[0] else "--rotate-ca trust"
+    return (
+        f"{_name(first, chain)} {when}: replace {first.file} (for a cluster from init: yakt init DIR {option}); a node "
+        "loads new files by itself, but a broker must be restarted to use its own"
+    )
 
 
 def format_time(seconds: float) -> str:

@@ -33,6 +33,8 @@ def own_rows(state: State, tag: StateTag, offset: int) -> None:
             state.signs.put(signs.id, signs if signs.names else None, offset)
     for evidence in tag.evidence:
         state.evidence.put(evidence.id, evidence, offset)
+    for certificate in tag.certificates:
+        state.certificates.put(certificate.id, certificate, offset)
 
 
 def zk_migration(state: State, record: r.ZkMigrationStateRecord, offset: int) -> None:

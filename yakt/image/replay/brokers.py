@@ -75,6 +75,8 @@ def unregister(state: State, record: r.UnregisterBrokerRecord, offset: int) -> N
     state.closed.put(row.id, _closed_broker(row, offset), offset)
     if state.evidence.get(row.id) is not None:
         state.evidence.put(row.id, None, offset)
+    if state.certificates.get(row.id) is not None:
+        state.certificates.put(row.id, None, offset)
 
 
 def _closed_broker(row: BrokerRow, offset: int) -> ClosedBroker:
