@@ -95,10 +95,11 @@ def test_a_node_with_a_written_configuration_the_shell_and_the_swarm(installed: 
     )
 
 
-def test_yakt_init_has_the_systemd_unit(installed: Path, tmp_path: Path) -> None:
+def test_yakt_init_has_the_systemd_unit_and_the_alerts(installed: Path, tmp_path: Path) -> None:
     run(installed / "yakt", "init", "cluster", "--hosts=n1", "--brokers=n1", "--release-version=4.4", cwd=tmp_path)
     unit = (ROOT / "tools/yakt.service").read_text().replace("=/var/lib/yakt/data\n", "=/var/lib/yakt/data/node1\n")
     assert (tmp_path / "cluster/n1/yakt.service").read_text() == unit
+    assert (tmp_path / "cluster/admin/alerts.yml").read_text() == (ROOT / "tools/alerts.yml").read_text()
 
 
 def test_the_help_leads_to_every_page_of_the_manual(installed: Path, tmp_path: Path) -> None:

@@ -108,13 +108,14 @@ def test_the_printed_commands_install_each_file_where_the_settings_expect_it(cap
         return {value for key, value in properties(path).items() if key.endswith(".location")}
 
     tls = config_of(Path("cluster/h1/node.toml")).tls
-    [job] = yaml.safe_load(Path("cluster/admin/prometheus.yml").read_text())["scrape_configs"]
+    prometheus = yaml.safe_load(Path("cluster/admin/prometheus.yml").read_text())
+    [job] = prometheus["scrape_configs"]
     assert "serve /etc/yakt/node.toml\n" in Path("cluster/h1/yakt.service").read_text()
     data = config_of(Path("cluster/h1/node.toml")).node.data
     assert f"\nRequiresMountsFor={data}\n" in Path("cluster/h1/yakt.service").read_text()
     assert installed["yakt"] == {"/etc/yakt/node.toml", *map(str, (tls.certificate, tls.key, tls.authorities))}
     assert installed["kafka"] == {"/etc/kafka/server.properties", *stores("cluster/h1/server.properties")}
-    assert installed["prometheus"] == set(job["tls_config"].values())
+    assert installed["prometheus"] == {*job["tls_config"].values(), *prometheus["rule_files"]}
     assert installed["USER"] > stores("cluster/clients/shop/client.properties")
 
 
@@ -240,7 +241,7 @@ def test_additions_get_new_ids_and_never_replace_a_file(cluster, capsys):
     assert main(["init", "cluster", "--add-brokers=b5=b"]) == 0
     assert [properties(cluster / host / "server.properties")["node.id"] for host in ("b4", "b5")] == ["14", "15"]
     extended = everything()
-    assert first.items() < extended.items()
+    assert {path.name for path in first if first[path] != extended[path]} == {"init.toml", ".init-record"}
     for repeated in ("--add-brokers=b6=a,b4=a", "--add-clients=bank,shop"):
         assert main(["init", "cluster", repeated]) == 1
         assert "already exists" in capsys.readouterr().err
@@ -320,11 +321,12 @@ def test_only_the_risks_of_this_cluster_are_warned_of(arguments, warning, capsys
 
 
 def test_a_renewed_certificate_can_replace_the_installed_one(cluster, capsys):
+    old = (cluster / "n1/broker11.pem").read_text()
     assert main(["certs", "renew", "cluster/admin"]) == 0
     assert "Brokers and applications do not reload theirs: restart them" in capsys.readouterr().out
     check_files(cluster / "admin/node1.pem", cluster / "n1/node1.key", cluster / "n1/ca.pem")
     store = cluster / "admin/broker11.pem"
-    assert store.read_text() != (cluster / "n1/broker11.pem").read_text()
+    assert old != store.read_text() == (cluster / "n1/broker11.pem").read_text()
     check_files(store, store, cluster / "n1/ca.pem")
 
 

@@ -1,9 +1,10 @@
 """The servers of a cluster: their ids, hosts and racks. No name is looked up, because the hosts may not exist yet."""
 
 import ipaddress
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple, TypeAlias
 
 import attrs
 
@@ -26,6 +27,8 @@ ADMIN_DIRECTORY = "admin"
 CLIENTS_DIRECTORY = "clients"
 """Every other directory is named after a host."""
 
+Rotation: TypeAlias = Literal["none", "trust", "issue", "finish"]
+
 
 class Server(NamedTuple):
     """A node or a broker. The host is in lower case, without brackets or a final dot. The rack may be empty."""
@@ -40,13 +43,24 @@ class Server(NamedTuple):
 
 @attrs.frozen
 class Layout:
-    """A cluster as it was first set up, and the absolute directory of its files."""
+    """The servers and applications of a cluster, and the absolute directory of its files."""
 
     directory: Path
     cluster_id: str
     release_version: str
     nodes: tuple[Server, ...]
     brokers: tuple[Server, ...]
+    first_brokers: tuple[Server, ...] = ()
+    """The brokers that the cluster started with. Later ones do not change the replication factors."""
+    clients: tuple[str, ...] = ()
+    removed_ids: frozenset[int] = frozenset()
+    rotation: Rotation = "none"
+    """The last stage that a rotation of the CA has reached."""
+
+    @property
+    def first_nodes(self) -> tuple[Server, ...]:
+        """As many of the nodes as YAKt 0.8.0 accepts in `init.toml`."""
+        return self.nodes[: max(size for size in SIZES if size <= len(self.nodes))]
 
     @property
     def release(self) -> KafkaRelease:
@@ -70,28 +84,40 @@ def addresses(servers: Sequence[Server], port: int) -> str:
 
 def plan_cluster(directory: Path, cluster_id: str, release_version: str, hosts: str, brokers: str) -> Layout:
     """Validate the values of the command's options. Raises ConfigError."""
-    _check_release(release_version)
-    nodes = _parse_servers("--hosts", hosts, first_id=1)
+    check_release(release_version)
+    nodes = parse_servers("--hosts", hosts, first_id=1)
     if len(nodes) not in SIZES:
         raise refusal(f"--hosts names {len(nodes)} hosts, but a quorum has one, three or five nodes")
     _check_distinct("--hosts", nodes)
 
     layout = Layout(directory, cluster_id, release_version, nodes, brokers=())
     _check_directory(layout)
-    return attrs.evolve(layout, brokers=plan_brokers(layout, "--brokers", brokers, FIRST_BROKER_ID))
+    first_brokers = plan_brokers(layout, "--brokers", brokers, FIRST_BROKER_ID)
+    return attrs.evolve(layout, brokers=first_brokers, first_brokers=first_brokers)
+
+
+def checked(layout: Layout, option: str) -> Layout:
+    """The layout, if its servers fit together. Raises ConfigError."""
+    if not layout.nodes:
+        raise refusal(f"{option}: no node would be left: add another one first")
+    servers = (*layout.nodes, *layout.brokers)
+    uses = Counter([*layout.removed_ids, *(server.id for server in servers)])
+    if repeated := [server_id for server_id, count in uses.items() if count > 1]:
+        raise refusal(f"{option}: another server has or had the id {repeated[0]}: give each its own")
+    _check_distinct(option, layout.nodes)
+    _check_distinct(option, layout.brokers)
+    _check_reachable(servers)
+    # The first brokers are validated again, with these nodes' racks, whenever init.toml is read.
+    plan_brokers(attrs.evolve(layout, brokers=()), option, ",".join(map(str, layout.first_brokers)), FIRST_BROKER_ID)
+    return layout
 
 
 def plan_brokers(layout: Layout, option: str, text: str, first_id: int) -> tuple[Server, ...]:
     """The brokers that an option adds to the cluster. Raises ConfigError if they do not fit its other servers."""
-    added = tuple(_with_racks_of_nodes(layout.nodes, _parse_servers(option, text, first_id)))
+    added = tuple(_with_racks_of_nodes(layout.nodes, parse_servers(option, text, first_id)))
     brokers = (*layout.brokers, *added)
     _check_distinct(option, brokers)
-
-    hosts = [server.host for server in (*layout.nodes, *brokers)]
-    local = [host for host in hosts if is_loopback(host)]
-    remote = [host for host in hosts if not is_loopback(host)]
-    if local and remote:
-        raise refusal(f"{remote[0]} cannot reach the loopback address {local[0]}: use loopback for all hosts or none")
+    _check_reachable((*layout.nodes, *brokers))
 
     # Brokers without a rack would count as one more rack, and Kafka's reassignment tool refuses such a cluster.
     with_rack = [broker.host for broker in brokers if broker.rack]
@@ -107,7 +133,8 @@ def refusal(problem: str) -> ConfigError:
     return ConfigError([f"yakt init: {printable(problem)}"])
 
 
-def _check_release(text: str) -> None:
+def check_release(text: str) -> None:
+    """Raise ConfigError unless a cluster from `yakt init` can have this release of Kafka."""
     try:
         release = parse_release(text)
     except ValueError as exc:
@@ -115,6 +142,14 @@ def _check_release(text: str) -> None:
     if release.metadata_version < METADATA_LEVEL:
         oldest = kafka_release(METADATA_LEVEL)
         raise refusal(f"--release-version: Kafka {text} has no dynamic quorum: use brokers of {oldest} or later")
+
+
+def _check_reachable(servers: Sequence[Server]) -> None:
+    hosts = [server.host for server in servers]
+    local = [host for host in hosts if is_loopback(host)]
+    remote = [host for host in hosts if not is_loopback(host)]
+    if local and remote:
+        raise refusal(f"{remote[0]} cannot reach the loopback address {local[0]}: use loopback for all hosts or none")
 
 
 def _check_directory(layout: Layout) -> None:
@@ -125,7 +160,8 @@ def _check_directory(layout: Layout) -> None:
         raise refusal(f"{path}: brokers would split their log.dirs at the comma: choose another directory")
 
 
-def _parse_servers(option: str, text: str, first_id: int) -> tuple[Server, ...]:
+def parse_servers(option: str, text: str, first_id: int) -> tuple[Server, ...]:
+    """The servers of a list of HOST[=RACK], with consecutive ids. Raises ConfigError."""
     entries = text.split(",")
     if len(entries) > SERVERS_MAX:
         raise refusal(f"{option} names {len(entries)} hosts: give at most {SERVERS_MAX} at a time")

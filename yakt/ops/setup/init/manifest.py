@@ -1,17 +1,30 @@
-"""The file in which `yakt init` keeps its first arguments, so that it can add brokers and applications later."""
+"""`init.toml`, the file that lists the servers of a cluster. Pure. README.md describes the format."""
 
 from pathlib import Path
 from typing import Annotated
 
+import attrs
 import msgspec
 
-from yakt.config.file import read_text
 from yakt.errors import ConfigError
 from yakt.metadata.recommended import Setting
 from yakt.ops.setup.init.formats import toml_table
-from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, Layout, plan_cluster, refusal
+from yakt.ops.setup.init.layout import (
+    ADMIN_DIRECTORY,
+    Layout,
+    Rotation,
+    Server,
+    checked,
+    parse_servers,
+    plan_cluster,
+    refusal,
+)
 
 MANIFEST_FILE = "init.toml"
+MANIFEST = Path(ADMIN_DIRECTORY, MANIFEST_FILE)
+IF_LOST = "copy the hosts' files into directories that are named after the hosts, and run --rotate-ca trust"
+
+_Entries = Annotated[list[Annotated[str, msgspec.Meta(pattern=r"\A[0-9]{1,10}@[^,]+\Z")]], msgspec.Meta(min_length=1)]
 
 
 class _Cluster(msgspec.Struct):
@@ -21,30 +34,62 @@ class _Cluster(msgspec.Struct):
     brokers: str
 
 
+class _Current(msgspec.Struct):
+    nodes: _Entries
+    brokers: _Entries
+    removed_ids: list[int]
+    rotation: Rotation
+
+
 class _Manifest(msgspec.Struct):
     cluster: _Cluster
+    current: _Current | None = None
 
 
 def format_manifest(layout: Layout) -> str:
     """The text of the file."""
-    settings = [
+    cluster = [
         Setting("id", layout.cluster_id),
         Setting("release_version", layout.release_version),
-        Setting("hosts", ",".join(map(str, layout.nodes)), "New brokers look for the quorum at these hosts."),
-        Setting("brokers", ",".join(map(str, layout.brokers)), "New applications first connect to these brokers."),
+        Setting("hosts", ",".join(map(str, layout.first_nodes)), "Only YAKt 0.8.0 uses this list."),
+        Setting("brokers", ",".join(map(str, layout.first_brokers)), "Their number decides the replication factors."),
     ]
-    return "# Only `yakt init --add-brokers` and `--add-clients` read this file.\n" + toml_table("[cluster]", settings)
+    current = [
+        Setting("nodes", tuple(f"{node.id}@{node}" for node in layout.nodes)),
+        Setting("brokers", tuple(f"{broker.id}@{broker}" for broker in layout.brokers)),
+        Setting("rotation", layout.rotation, "The last stage of --rotate-ca."),
+    ]
+    tables = toml_table("[cluster]", cluster) + toml_table("[current]", current)
+    heading = "# `yakt init` derives the other files from this one, and keeps it up to date.\n"
+    return f"{heading}{tables}removed_ids = {sorted(layout.removed_ids)}\n"
 
 
-def read_manifest(directory: Path) -> Layout:
-    """The cluster whose files were written to this directory. Raises ConfigError."""
-    path = directory / ADMIN_DIRECTORY / MANIFEST_FILE
-    if not path.exists():
-        raise refusal(f"{path} does not exist: name the directory that `yakt init` wrote for the cluster")
+def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
+    """The cluster, and whether the file has its current servers and not only the first. Raises ConfigError."""
+    path = directory / MANIFEST
+    if text is None:
+        advice = f"name the directory that `yakt init` wrote for the cluster. If the file is lost, {IF_LOST}"
+        raise refusal(f"{path} does not exist: {advice}")
     try:
-        cluster = msgspec.toml.decode(read_text(path), type=_Manifest).cluster
-        return plan_cluster(directory, cluster.id, cluster.release_version, cluster.hosts, cluster.brokers)
-    except (msgspec.DecodeError, RecursionError) as exc:
-        raise refusal(f"{path} is damaged: {exc}; correct it") from None
+        manifest = msgspec.toml.decode(text.removeprefix("\ufeff"), type=_Manifest)
+        cluster = manifest.cluster
+        first = plan_cluster(directory, cluster.id, cluster.release_version, cluster.hosts, cluster.brokers)
+        if (current := manifest.current) is None:
+            return first, False
+        layout = attrs.evolve(
+            first,
+            nodes=_servers("nodes", current.nodes),
+            brokers=_servers("brokers", current.brokers),
+            removed_ids=frozenset(current.removed_ids),
+            rotation=current.rotation,
+        )
+        return checked(layout, "[current]"), True
+    except (msgspec.DecodeError, RecursionError, UnicodeError) as exc:
+        raise refusal(f"{path} is damaged: {exc}; correct it, or restore it from a backup") from None
     except ConfigError as exc:
         raise ConfigError([*exc.problems, *refusal(f"that problem was found in {path}").problems]) from None
+
+
+def _servers(key: str, entries: list[str]) -> tuple[Server, ...]:
+    pairs = (entry.split("@", 1) for entry in entries)
+    return tuple(parse_servers(key, place, int(server_id))[0] for server_id, place in pairs)
