@@ -10,7 +10,15 @@ def _real(names):
 
 
 PARTS = {
-    "nodes": ("tests/cluster/", "tests/node/", "tests/repair/", "tests/storage/", "tests/lab/sim/", "tests/soak/"),
+    "nodes": (
+        "tests/cluster/",
+        "tests/node/",
+        "tests/repair/",
+        "tests/storage/",
+        "tests/lab/sim/",
+        "tests/soak/",
+        "tests/server/",
+    ),
     "installs": ("tests/docs/", "tests/tools/", "tests/test_setup.py", "tests/test_versions.py"),
     "clients": (
         "tests/lab/broker/",

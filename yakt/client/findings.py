@@ -19,7 +19,8 @@ def show_finding(console: StyledOutput, dialect: Dialect, finding: Pairs) -> Non
     if examples := _texts(finding.get("examples")):
         more = [] if finding.get("count") == len(examples) else ["…"]
         problem = f"{problem.removesuffix('.')} ({', '.join(examples + more)})."
-    text = f"{label} {problem} {finding.get('consequence')} {finding.get('advice')}"
+    advice = dialect.sentence(str(finding.get("advice")))
+    text = f"{label} {problem} {finding.get('consequence')} {advice}"
 
     console.print(label, _STYLES.get(severity, ""), end="")
     console.print(_wrapped(console, text).removeprefix(label))

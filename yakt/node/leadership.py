@@ -86,7 +86,7 @@ class Leadership:
                 address = None if leader is None else self._driver.environment.line_address(leader)
                 raise NotLeaderError(leader, address)
             if leader is not None and leader != self._driver.core.me.id:
-                result = await self._forward(leader, request)
+                result = await self.ask_node(leader, request)
                 if not isinstance(result, NotLeaderError):
                     return result
             # There is no leader, or the known one does not lead yet or no longer leads: try again when that changes,
@@ -94,13 +94,14 @@ class Leadership:
             with trio.move_on_after(RETRY_S):
                 await changed.wait()
 
-    async def _forward(self, leader: NodeId, request: Request) -> Result:
+    async def ask_node(self, node: NodeId, request: Request) -> Result:
+        """Forward a command once. The result is NotLeaderError if there is no link. The caller sets a time limit."""
         deadline = Instant(self._driver.environment.now() + request.options.timeout_ms / 1000)
         correlation = self._driver.forwarding.next_correlation()
-        forwarded = self._forwarded[correlation] = _Forwarded(leader)
+        forwarded = self._forwarded[correlation] = _Forwarded(node)
         try:
             group = WriteGroup((request,), deadline, lambda _: None)
-            if not self._driver.environment.forward(leader, correlation, group):
+            if not self._driver.environment.forward(node, correlation, group):
                 return NotLeaderError(None)
             await forwarded.done.wait()
         finally:

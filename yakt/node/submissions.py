@@ -20,7 +20,7 @@ from yakt.image.access import UNRESTRICTED, AccessRules, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Result
 from yakt.metadata.properties import Way
-from yakt.metadata.queries import FetchChanges
+from yakt.metadata.queries import FetchChanges, ShowHealth
 from yakt.metadata.request import Confirmation, Options, Origin, Request
 from yakt.node import admin
 from yakt.node.errors import failed_to_answer
@@ -136,10 +136,11 @@ class Submissions:
     def submit_forwarded(
         self, requests: Sequence[Request], timeout_ms: int, on_decided: Callable[[WriteGroup], None], on_answer: Deliver
     ) -> None:
-        """Take what another node forwarded to this one as the leader: writes, or one command about the quorum."""
+        """Take what another node forwarded to this one as the leader: writes, or one command about the quorum. A
+        follower answers only HEALTH."""
         if all(type(request.command) in WRITES for request in requests):
             self.submit_writes(requests, timeout_ms, on_answer, on_decided)
-        elif self.view.active is None:
+        elif self.view.active is None and type(requests[0].command) is not ShowHealth:
             on_answer([NotLeaderError(self.view.leader_id)] * len(requests))
         elif len(requests) > 1:
             on_answer([RefusedError("INVALID_REQUEST", "only writes are forwarded together", kafka=42)] * len(requests))

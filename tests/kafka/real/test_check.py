@@ -29,6 +29,7 @@ TOPICS = [
     NewTopic("single", 1, 1, config={"min.insync.replicas": "2"}),
     NewTopic("orders", 1, 3, config={"unclean.leader.election.enable": "true"}),
 ]
+IN_FILE = ["internal_topic_defaults", "default_replication"]
 IN_LOG = ["single_replica", "unclean_elections", "min_isr_one", "transactions_unprotected", "elr_off", "features_off"]
 
 
@@ -72,6 +73,7 @@ async def test_the_advice_ends_the_risks_of_a_kafka_cluster(kafka_tools, tmp_pat
     brokers = [broker(11 + n, ports[n], more=with_logins(ports[n], ports[3 + n])) for n in range(3)]
     last = brokers[-1]
     last.more["default.replication.factor"] = "1"
+    last.more["transaction.state.log.replication.factor"] = "1"
     controller = server(KafkaController, 1, quorum_port, data=tmp_path / "controller", more=ACLS)
     controller.format(tools, CLUSTER_ID, "--release-version", "3.9")
     (tmp_path / "ann").write_text(ANN)
@@ -88,7 +90,7 @@ async def test_the_advice_ends_the_risks_of_a_kafka_cluster(kafka_tools, tmp_pat
             for created in admin.create_topics(TOPICS).values():
                 await in_thread(created.result)
 
-            findings = await until(look, lambda seen: set(problems(seen)) == {*IN_LOG, "default_replication"})
+            findings = await until(look, lambda seen: set(problems(seen)) == {*IN_LOG, *IN_FILE})
             print(*await in_thread(screen, *as_admin), sep="\n")
             assert findings["default_replication"]["examples"] == [last.id]
             assert findings["skipped_markers"]["count"] == 3
@@ -100,14 +102,15 @@ async def test_the_advice_ends_the_risks_of_a_kafka_cluster(kafka_tools, tmp_pat
 
             with producing(brokers[0].address, ["single", "orders"]):
                 await follow_advice(tools, as_admin, tmp_path)
-                await until(look, lambda seen: problems(seen) == ["min_isr_one", "default_replication"])
+                await until(look, lambda seen: set(problems(seen)) == {"min_isr_one", *IN_FILE})
                 await follow_advice(tools, as_admin, tmp_path)
-            await until(look, lambda seen: problems(seen) == ["default_replication"])
+            await until(look, lambda seen: problems(seen) == IN_FILE)
 
             await last.kill()
             assert (await look())["brokers_unknown"]["examples"] == [last.id]
             await until(look, lambda seen: problems(seen) == ["brokers_unknown"])  # Now it is fenced.
             last.more["default.replication.factor"] = "3"
+            last.more["transaction.state.log.replication.factor"] = "3"
             last.start(nursery)
             await processes.wait_serving([last], HANGS_S)
             await until(look, lambda seen: not problems(seen))

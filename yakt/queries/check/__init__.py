@@ -14,7 +14,8 @@ from yakt.image.state import State
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.findings import CODES, Finding, Note, Risk, Unchecked
 from yakt.metadata.queries import CheckCluster
-from yakt.queries.check import brokers, features, nodes
+from yakt.queries.check import brokers, features, health, nodes
+from yakt.queries.check.access import AccessSurvey
 from yakt.queries.check.facts import Facts
 from yakt.queries.check.topic_findings import TopicFindings
 from yakt.queries.check.topics import TopicSurvey
@@ -30,10 +31,13 @@ class Check:
         self._facts = facts
         self._question = question
         self._survey = TopicSurvey(state, facts, question.examples)
+        self._access = AccessSurvey(state, facts)
 
     def work_out(self, topics: Sequence[str]) -> Iterator[None]:
-        """Look at these topics, and yield about every millisecond, so that the caller can do other work."""
-        return self._survey.work_out(topics)
+        """Look at these topics and the ACLs, and yield about every millisecond, so that other work can run."""
+        yield from self._survey.work_out(topics)
+        if self._facts.sees_cluster and self._facts.is_at_node:
+            yield from self._access.work_out()
 
     def answer(self) -> Answer:
         """The findings, the worst first, and the verdict."""
@@ -66,6 +70,8 @@ class Check:
             yield from brokers.findings(state, facts)
         if facts.sees_cluster and facts.is_at_node:
             yield from nodes.findings(state, facts)
+            yield from health.findings(facts)
+            yield from self._access.findings()
         yield from self._limits()
 
     def _limits(self) -> Iterator[Finding]:
