@@ -65,3 +65,12 @@ def test_systemd_reads_the_directory_from_the_override(machine):
     )  # fmt: skip
     assert f"ReadWritePaths: {Path(data).resolve()}\n" in done.stdout
     assert f"RequiresMountsFor: {Path(data).resolve()} (" in done.stdout
+
+
+def test_the_nodes_user_can_read_its_file_after_a_strict_umask(machine):
+    previous = os.umask(0o027)
+    try:
+        subprocess.run(re.search(r"chmod .*", dedicated(machine))[0], shell=True, check=True)
+    finally:
+        os.umask(previous)
+    assert next(Path().glob("node*.toml")).stat().st_mode & 0o777 == 0o644

@@ -116,7 +116,9 @@ def _add_brokers(text: str, layout: Layout, disk: Files) -> Layout:
     added = [broker._replace(id=next(free)) for broker in plan_brokers(first, "--add-brokers", text, 0)]
     for broker in added:
         _refuse_existing(layout, disk, f"{broker.host}/server.properties")
-    return checked(attrs.evolve(layout, brokers=(*layout.brokers, *added)), "--add-brokers")
+    # A later broker whose settings were deleted gives up its host.
+    staying = [broker for broker in layout.brokers if all(broker.host != new.host for new in added)]
+    return checked(attrs.evolve(layout, brokers=(*staying, *added)), "--add-brokers")
 
 
 def _add_client(name: str, layout: Layout, disk: Files) -> Layout:
