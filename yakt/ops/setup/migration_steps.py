@@ -72,7 +72,7 @@ def _prepare(server: KafkaServer, service: NodeService, node_file: Path) -> Iter
     yield _command(r"printf '%s\n'", *service.override) + f" | sudo tee {OVERRIDE_FILE}"
     yield _command("sudo systemctl", "daemon-reload")
     yield "   Whatever your umask is, the node's user must be able to read its file, which has no secret:"
-    yield _command("chmod a+r", node_file)
+    yield _command("sudo chmod a+r", node_file)
     yield f"   As the user {service.user}, repeat this check until it finds no obstacle on any machine:"
     yield _command("yakt check-config", node_file, "--from-kafka", server.file)
 
