@@ -32,7 +32,7 @@ def test_an_intermediate_that_expires_first_counts_wherever_it_is(root: Issued) 
         assert days_left(credentials) == 2
         trouble = str(credentials.trouble())
         assert trouble.startswith("""the intermediate CA of this node's certificate ("policy") expires at""")
-        assert f"in 2 days: replace {file};" in trouble
+        assert f"in 2 days: replace {file} (" in trouble
 
 
 def test_a_root_above_an_intermediate_counts(tmp_path: Path) -> None:

@@ -1,6 +1,5 @@
 """Real nodes with TLS: a running cluster changes over, certificates are renewed, and each listener is reached."""
 
-import http.client
 import signal
 import socket
 import ssl
@@ -8,23 +7,20 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-import attrs
 import pytest
 import trio
 import trio.testing
 
+from tests.server.tls_nodes import HANGS_S, HOST, metrics, with_tls
 from tests.support.strict_tls import connect_strictly, read_to_close_notify
 from yakt.client import BlockingClient, open_client
-from yakt.config.settings import Config, TlsConfig, TlsUse
+from yakt.config.settings import Config, TlsUse
 from yakt.errors import NotReachedError
 from yakt.lab.dev.cluster import Cluster, NodeProcess, open_cluster
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.ops.setup.certs import make_authority, make_certificates, renew_certificates
 
 pytestmark = pytest.mark.processes
-
-HANGS_S = 120
-HOST = "127.0.0.1"
 
 
 def make_certs(directory: Path, configs: Sequence[Config]) -> Path:
@@ -33,18 +29,6 @@ def make_certs(directory: Path, configs: Sequence[Config]) -> Path:
     nodes = {int(config.node.id): [HOST] for config in configs}
     make_certificates(certs, nodes, ["alice"], cluster_id=configs[0].cluster.id)
     return certs
-
-
-def with_tls(config: Config, certs: Path, *, peer: TlsUse = True, clients: bool = True) -> Config:
-    name = f"node{config.node.id}"
-    return attrs.evolve(
-        config,
-        tls=TlsConfig(certs / f"{name}.pem", certs / f"{name}.key", certs / "ca.pem"),
-        peer=attrs.evolve(config.peer, tls=peer),
-        line=attrs.evolve(config.line, tls=clients),
-        http=config.http and attrs.evolve(config.http, tls=clients),
-        kafka=config.kafka and attrs.evolve(config.kafka, tls=clients),
-    )
 
 
 async def restart(cluster: Cluster, node: NodeProcess, config: Config) -> None:
@@ -178,13 +162,3 @@ def serial_number(config: Config, context: ssl.SSLContext) -> str:
         certificate = secured.getpeercert()
         assert certificate is not None
         return str(certificate["serialNumber"])
-
-
-def metrics(config: Config, context: ssl.SSLContext) -> str:
-    assert config.http is not None
-    connection = http.client.HTTPSConnection(HOST, config.http.listen.port, context=context, timeout=HANGS_S)
-    try:
-        connection.request("GET", "/metrics")
-        return connection.getresponse().read().decode()
-    finally:
-        connection.close()

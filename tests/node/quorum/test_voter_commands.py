@@ -36,6 +36,7 @@ async def test_three_voters_become_five_and_three_again(kraft_version: int) -> N
         assert (await ok(quorum, 4, "QUORUM ADD id=5")).pairs["voters"] == [1, 2, 3, 4, 5]
         health = (await ok(quorum, 3, "HEALTH")).pairs
         assert (health["ready"], health["tolerates"], set(health["codes"])) == (True, 2, {"voters_unsafe"})
+        assert "voters_unsafe" in (await ok(quorum, 3, "CHECK")).pairs["risks"]
         assert (await ok(quorum, 1, "QUORUM REMOVE id=2")).pairs["voters"] == [1, 3, 4, 5]
         assert (await ok(quorum, 2, "QUORUM REMOVE id=3")).pairs["voters"] == [1, 4, 5]
         quorum.kill(2)
