@@ -105,3 +105,16 @@ def test_runs_at_the_same_time_take_turns():
     added = dict(sorted((node(host).node.id, host) for host in "ab"))
     assert list(added) == [4, 5]
     check_files_agree({1: "n1", 2: "n2", 3: "n3"} | added)
+
+
+@pytest.mark.parametrize("point", [1, 9])
+def test_a_first_run_in_an_empty_directory_can_be_repeated(point, monkeypatch):
+    restore({})
+    CLUSTER.mkdir()
+    options = "--hosts n1 --brokers n1 --release-version 4.2"
+    killed = fill_disk_at(point, monkeypatch)
+    init(options, status=1)
+    restore(*killed)
+    said = init(options)
+    assert f"--cluster-id {node('n1').cluster.id}" in said
+    check_files_agree({1: "n1"})

@@ -31,7 +31,9 @@ _LATER_NODE_ID = 9001
 class Task(msgspec.Struct, frozen=True):
     """One run's arguments. Lists of servers are as the user typed them."""
 
-    option: Literal["--update", "--renew", "--add", "--add-nodes", "--move-node", "--remove-nodes", "--rotate-ca"]
+    option: Literal[
+        "--hosts", "--update", "--renew", "--add", "--add-nodes", "--move-node", "--remove-nodes", "--rotate-ca"
+    ]
     new_nodes: str | None = None
     old_nodes: str | None = None
     brokers: str | None = None
