@@ -218,7 +218,7 @@ _NODE = (
                 text="true: with yakt open, create the snapshot even if records are missing from the files",
             ),
         ),
-        reply=("id", "offset", "bytes", "records"),
+        reply=("id", "offset", "bytes", "records", "voters"),
         notes=("On any node, the snapshot includes every write that was acknowledged before the request.",),
     ),
     CommandSpec(

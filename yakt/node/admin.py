@@ -196,10 +196,11 @@ async def create_snapshot(view: LogView, command: queries.CreateSnapshot, option
     if missing and not command.partial and not view.present.image.skipped:  # `view.snapshots` refuses those in any case
         message = "records are missing from the files, so a snapshot would contain only part of the metadata"
         raise RefusedError("CONFLICT", message, details={"missing": missing[0]}, hint="SNAPSHOT CREATE partial=true")
-    if not command.wait:
-        return Answer(pairs=view.snapshots.request().pairs)
-    row = await view.snapshots.take()
-    return Answer(pairs=row.pairs)
+    row = await view.snapshots.take() if command.wait else view.snapshots.request()
+
+    # A backup records the voters, which the snapshot of a static quorum lacks. Its user may not run QUORUM SHOW.
+    voters = view.voter_ids()
+    return Answer(pairs={**row.pairs, "voters": None if voters is None else sorted(voters)})
 
 
 async def list_snapshots(view: LogView) -> Answer:
