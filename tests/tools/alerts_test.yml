@@ -205,3 +205,39 @@ tests:
       - expr: ALERTS{alertname="YaktNodeRunsTwice"}
         eval_time: 7m
         exp_samples: []
+
+  - name: backups that fail, have never worked, are suspended or are overdue; all were last started at 10 s
+    interval: 1m
+    input_series:
+      - { series: 'up{job="yakt/a/prod/renamed", namespace="a", service="renamed-nodes"}', values: '1x90' }
+      - { series: 'kube_cronjob_info{namespace="works", cronjob="yakt-backup"}', values: '1x90' }
+      - { series: 'kube_cronjob_status_last_schedule_time{namespace="works", cronjob="yakt-backup"}', values: '10x90' }
+      - { series: 'kube_cronjob_status_last_successful_time{namespace="works", cronjob="yakt-backup"}', values: '5x3 200x86' }
+      - { series: 'kube_cronjob_next_schedule_time{namespace="works", cronjob="yakt-backup"}', values: '86400x90' }
+      - { series: 'kube_cronjob_spec_suspend{namespace="works", cronjob="yakt-backup"}', values: '0x90' }
+      - { series: 'kube_cronjob_info{namespace="fails", cronjob="yakt-backup"}', values: '1x90' }
+      - { series: 'kube_cronjob_status_last_schedule_time{namespace="fails", cronjob="yakt-backup"}', values: '10x90' }
+      - { series: 'kube_cronjob_status_last_successful_time{namespace="fails", cronjob="yakt-backup"}', values: '5x70 4200x19' }
+      - { series: 'kube_cronjob_info{namespace="a", cronjob="renamed-backup"}', values: '1x90' }
+      - { series: 'kube_cronjob_status_last_schedule_time{namespace="a", cronjob="renamed-backup"}', values: '10x90' }
+      - { series: 'kube_cronjob_info{namespace="a", cronjob="database-backup"}', values: '1x90' }
+      - { series: 'kube_cronjob_status_last_schedule_time{namespace="a", cronjob="database-backup"}', values: '10x90' }
+      - { series: 'kube_cronjob_spec_suspend{namespace="a", cronjob="database-backup"}', values: '1x90' }
+      - { series: 'kube_cronjob_info{namespace="suspended", cronjob="yakt-backup"}', values: '1x90' }
+      - { series: 'kube_cronjob_spec_suspend{namespace="suspended", cronjob="yakt-backup"}', values: '1x90' }
+      - { series: 'kube_cronjob_info{namespace="overdue", cronjob="yakt-backup"}', values: '1x90' }
+      - { series: 'kube_cronjob_next_schedule_time{namespace="overdue", cronjob="yakt-backup"}', values: '60x90' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 55m
+        exp_samples: []
+      - expr: count by (alertname, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - { labels: '{alertname="YaktBackupFails", namespace="fails"}', value: 1 }
+          - { labels: '{alertname="YaktBackupFails", namespace="a"}', value: 1 }
+          - { labels: '{alertname="YaktBackupMissing", namespace="suspended"}', value: 1 }
+          - { labels: '{alertname="YaktBackupMissing", namespace="overdue"}', value: 1 }
+      - expr: ALERTS{namespace="fails"}
+        eval_time: 75m
+        exp_samples: []

@@ -279,3 +279,37 @@ groups:
             To decommission one, reassign its replicas: `yakt partition list broker=ID` lists them, and
             `yakt partition reassign TOPIC:PARTITION replicas=[12,13,14]` names other brokers for one. Unregister the broker
             only when it has no replicas left.
+
+      # The next two alerts are about the CronJob of the Helm chart, and need kube-state-metrics. They recognize that
+      # CronJob by "yakt" in its name, or else by the name of the Service whose nodes are scraped.
+      - alert: YaktBackupFails
+        expr: |
+          max by (namespace, cronjob) (
+            kube_cronjob_status_last_schedule_time
+              unless kube_cronjob_status_last_successful_time >= kube_cronjob_status_last_schedule_time
+          ) and on (namespace, cronjob) (
+            kube_cronjob_info{cronjob=~".*yakt.*-backup"}
+              or label_replace(up{job=~"yakt.*"}, "cronjob", "$1-backup", "service", "(.+)-nodes")
+          )
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cronjob }}: the last backup has not succeeded."
+          description: >-
+            `kubectl logs -l app.kubernetes.io/component=backup` shows the error, and `kubectl describe jobs` shows
+            whether a pod has started. Check the backup's volume, and that its user has CLUSTER_ACTION on cluster/.
+
+      - alert: YaktBackupMissing
+        expr: |
+          max by (namespace, cronjob) (
+            kube_cronjob_spec_suspend == 1 or kube_cronjob_next_schedule_time < time()
+          ) and on (namespace, cronjob) (
+            kube_cronjob_info{cronjob=~".*yakt.*-backup"}
+              or label_replace(up{job=~"yakt.*"}, "cronjob", "$1-backup", "service", "(.+)-nodes")
+          )
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cronjob }}: Kubernetes starts no backups."
+          description: >-
+            The CronJob is suspended, or has missed its time. `kubectl describe cronjob {{ $labels.cronjob }}` says why.

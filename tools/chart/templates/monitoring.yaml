@@ -38,4 +38,18 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels: {{- include "yakt.monitoringLabels" . | nindent 4 }}
 spec: {{- .Files.Get "alerts.yml" | nindent 2 }}
+    {{- /* Only the release knows that it should have a CronJob. */}}
+    {{- if .Values.backup.schedule }}
+    - name: yakt-release
+      rules:
+        - alert: YaktBackupMissing
+          expr: absent(kube_cronjob_info{namespace="{{ .Release.Namespace }}", cronjob="{{ include "yakt.name" . }}-backup"})
+          for: 1h
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ .Release.Namespace }}/{{ include "yakt.name" . }}-backup: Prometheus does not see this CronJob."
+            description: >-
+              If the CronJob was deleted, `helm upgrade` creates it again. Otherwise let Prometheus scrape kube-state-metrics,
+              without which no alert notices a failed backup.
+    {{- end }}
 {{- end }}
