@@ -1,6 +1,6 @@
 """Kubernetes' own API server and controllers, on the loopback interface, with helm and kubectl for them.
 
-There is no scheduler and no kubelet: `tests.tools.chart.pods` runs the pods.
+There is no kubelet: `tests.tools.chart.pods` runs the pods. Only `tests.tools.chart.placement` starts a scheduler.
 """
 
 import http.client
@@ -116,7 +116,8 @@ def running_control_plane(home: Path) -> Iterator[ControlPlane]:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         plane = ControlPlane(home, probe.getsockname()[1], secrets.token_hex(16))
     (home / "tokens").write_text(f"{plane.token},test,test,system:masters\n")
-    (home / "kubeconfig").write_text(json.dumps(_kubeconfig(plane)))
+    cluster = {"server": f"https://127.0.0.1:{plane.port}", "certificate-authority": f"{home}/apiserver.crt"}
+    (home / "kubeconfig").write_text(kubeconfig(cluster, plane.token))
     run("openssl", "ecparam", "-genkey", "-name", "prime256v1", "-noout", "-out", home / "accounts.key")
     with ExitStack() as stack:
 
@@ -133,26 +134,38 @@ def running_control_plane(home: Path) -> Iterator[ControlPlane]:
                 return plane.ask("GET", "/readyz")[0] == 200
             return False
 
-        start("etcd", *_ETCD)
-        server = start("kube-apiserver", f"--secure-port={plane.port}", f"--cert-dir={home}", *_API_SERVER)
+        start("etcd", *ETCD_OPTIONS)
+        server = start("kube-apiserver", f"--secure-port={plane.port}", f"--cert-dir={home}", *_ON_LOOPBACK)
         eventually(is_ready, within_s=PATIENCE_S)
-        start("kube-controller-manager", *_CONTROLLERS)
+        start("kube-controller-manager", *CLIENT_OPTIONS, "--controllers=statefulset,disruption")
         yield plane
 
 
-def _kubeconfig(plane: ControlPlane) -> object:
-    cluster = {"server": f"https://127.0.0.1:{plane.port}", "certificate-authority": f"{plane.home}/apiserver.crt"}
+def local_volume(machine: str, path: str) -> dict[str, Any]:
+    """The specification of a PersistentVolume that only one machine can use."""
+    on_machine = {"key": "kubernetes.io/hostname", "operator": "In", "values": [machine]}
     return {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "clusters": [{"name": "test", "cluster": cluster}],
-        "users": [{"name": "test", "user": {"token": plane.token}}],
-        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
-        "current-context": "test",
+        "capacity": {"storage": "2Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "local": {"path": path},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_machine]}]}},
     }
 
 
-_ETCD: Sequence[str] = (  # on sockets in its working directory, whose names have to look like addresses
+def kubeconfig(cluster: Mapping[str, object], token: str) -> str:
+    settings = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "test", "cluster": cluster}],
+        "users": [{"name": "test", "user": {"token": token}}],
+        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+        "current-context": "test",
+    }
+    return json.dumps(settings)
+
+
+SERVICE_RANGE = "10.96.0.0/24"
+ETCD_OPTIONS: Sequence[str] = (  # on sockets in its working directory, whose names have to look like addresses
     "--listen-client-urls=unix://clients:0",
     "--advertise-client-urls=unix://clients:0",
     "--listen-peer-urls=unix://peers:0",
@@ -160,22 +173,25 @@ _ETCD: Sequence[str] = (  # on sockets in its working directory, whose names hav
     "--initial-cluster=default=unix://peers:0",
     "--unsafe-no-fsync",
 )
-_API_SERVER: Sequence[str] = (
+API_SERVER_OPTIONS: Sequence[str] = (
     "--etcd-servers=unix://clients:0",
-    "--bind-address=127.0.0.1",
-    "--advertise-address=127.0.0.1",
     "--endpoint-reconciler-type=none",
-    "--service-cluster-ip-range=10.96.0.0/24",
+    f"--service-cluster-ip-range={SERVICE_RANGE}",
     "--token-auth-file=tokens",
     "--authorization-mode=RBAC",
     "--service-account-issuer=test",
     "--service-account-key-file=accounts.key",
     "--service-account-signing-key-file=accounts.key",
+    "--disable-admission-plugins=TaintNodesByCondition",  # its controller does not run
+)
+_ON_LOOPBACK: Sequence[str] = (
+    *API_SERVER_OPTIONS,
+    "--bind-address=127.0.0.1",
+    "--advertise-address=127.0.0.1",
     "--disable-admission-plugins=StorageObjectInUseProtection",  # its controller does not run
 )
-_CONTROLLERS: Sequence[str] = (
-    "--kubeconfig=kubeconfig",
-    "--controllers=statefulset,disruption",
-    "--leader-elect=false",
-    "--secure-port=0",
+CLIENT_OPTIONS: Sequence[str] = ("--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
+SCHEDULER_OPTIONS: Sequence[str] = (
+    *CLIENT_OPTIONS,
+    "--pod-max-in-unschedulable-pods-duration=10s",  # The scheduler can miss that a claim was bound.
 )

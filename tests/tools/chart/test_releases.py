@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.polling import eventually
 from tests.tools.chart.control_plane import CHART, ControlPlane, helm, released_chart, running_control_plane, umbrella
+from tests.tools.chart.placement import Site, running_scheduler
 from tests.tools.chart.pods import Kubelet, Pod, running_kubelet
 from tests.tools.chart.values import COMPANY
 from yakt.ops.setup.certs import make_authority, make_certificates
@@ -123,6 +124,7 @@ def test_an_upgrade_from_chart_0_2_keeps_names_volumes_and_the_id(
     namespace = f"upgraded-{alias}{len(options)}"
     plane.make_namespace(namespace)
     values: dict[str, Any] = {**SECURE, "firstId": 9000, "settings": {"log": {"retention_ms": 86_400_000}}}
+    values["minReadySeconds"] = 60  # The default has changed, which restarts no pod.
     charts = [released_chart("0b50071", tmp_path), CHART]
     if alias:  # Chart 0.2.0 ignored an alias. In the end the volumes grow, and a second cluster is added.
         values = {alias: values}
@@ -204,7 +206,7 @@ def test_company_values_can_be_turned_on_and_off_after_an_upgrade_and_the_volume
     upgrade({**COMPANY, "commonLabels": {"team": "platform"}, "service": {"type": "NodePort"}})
     assert identity() == before
 
-    upgrade({}, "--reset-values")
+    upgrade({"minReadySeconds": spec["minReadySeconds"]}, "--reset-values")
     assert (identity(), stateful_set()["spec"]) == (before, spec), "the pods do not refer to the deleted account"
     assert replace_a_pod()["spec"]["serviceAccountName"] == "default"
     assert plane.do("GET", f"{api}/services/yakt")["spec"]["type"] == "ClusterIP"
@@ -380,3 +382,66 @@ def test_a_backup_is_restored_in_pods_that_run_no_node(plane: ControlPlane, tmp_
         plane.do("DELETE", f"{kubelet.api}/pods")
         release.wait(running=2, ready=[0, 1])
         release.check_data(1)
+
+
+@pytest.fixture(scope="class")
+def scheduler(plane: ControlPlane) -> Iterator[None]:
+    with running_scheduler(plane):
+        yield
+
+
+@pytest.mark.usefixtures("scheduler")
+class TestSeparateMachines:
+    PODS = ("yakt-0", "yakt-1", "yakt-2")
+    WARNING = "separateMachines does not apply yet"
+
+    def test_the_nodes_of_a_new_release_share_a_machine_only_with_other_pods(self, plane: ControlPlane) -> None:
+        site = Site(plane, "new")
+        site.add_machines("a", "b")
+        site.upgrade("yakt", backup=SECURE["backup"])
+        for pod in self.PODS:
+            site.bind(f"data-{pod}")
+        placed = {site.machine_of(pod): pod for pod in self.PODS}
+        assert set(placed) == {"a", "b", None}
+
+        site.upgrade("yakt-other", replicas=2)
+        site.bind("data-yakt-other-0")
+        site.start_backup("yakt")
+        assert site.machine_of("yakt-other-0")
+        assert site.machine_of("backup")
+
+        assert self.WARNING not in site.upgrade("yakt")
+        assert site.replace(placed[None]) is None, "a pending pod does not lift the rule"
+        site.add_machines("c")
+        eventually(lambda: site.machine_of(placed[None]) == "c")
+
+    def test_a_release_whose_volumes_share_a_machine_still_upgrades(self, plane: ControlPlane, tmp_path: Path) -> None:
+        site = Site(plane, "crowded")
+        site.add_machines("d", "e")
+        site.upgrade("yakt", chart=released_chart("1699d8d2", tmp_path))
+        for pod, machine in zip(self.PODS, "ded", strict=True):
+            site.bind(f"data-{pod}", machine)
+            assert site.machine_of(pod) == machine
+
+        for option in ("--reuse-values", "--reset-values"):
+            notes = site.upgrade("yakt", option)
+            assert site.replace("yakt-2") == "d"
+            assert self.WARNING in notes
+            assert ("minReadySeconds is 10" in notes) == (option == "--reuse-values")
+
+        plane.do("DELETE", "/api/v1/namespaces/crowded/configmaps/yakt")  # `helm uninstall` leaves only the claims.
+        assert self.WARNING in site.upgrade("yakt")
+
+    def test_a_release_whose_pods_are_apart_gets_the_rule(self, plane: ControlPlane, tmp_path: Path) -> None:
+        site = Site(plane, "spread")
+        site.add_machines("f", "g", "h")
+        site.upgrade("yakt", chart=released_chart("1699d8d2", tmp_path))
+        for pod, machine in zip(self.PODS, "fgh", strict=True):
+            site.bind(f"data-{pod}", machine)
+        assert [site.machine_of(pod) for pod in self.PODS] == ["f", "g", "h"]
+
+        assert self.WARNING not in site.upgrade("yakt", "--reuse-values")
+        assert [site.replace(pod) for pod in self.PODS] == ["f", "g", "h"]
+        site.upgrade("yakt", replicas=4)
+        site.bind("data-yakt-3")
+        assert site.machine_of("yakt-3") is None

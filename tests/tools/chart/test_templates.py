@@ -12,7 +12,7 @@ import yaml
 
 from tests.support.policies import EXAMPLE, policies_of
 from tests.support.recipes import recommended_controller
-from tests.tools.chart.control_plane import CHART, helm, need, umbrella
+from tests.tools.chart.control_plane import CHART, helm, need, run, umbrella
 from tests.tools.chart.objects import EVERYTHING, SECURE, objects_of, pods_of
 from tests.tools.chart.rules import format_rules, rules
 from yakt import __version__
@@ -21,6 +21,7 @@ from yakt.config.file import parse_config
 from yakt.config.settings import Config
 from yakt.metadata import recommended
 from yakt.metadata.kafka_releases import NEWEST_RELEASE, RELEASE_PATTERN, RELEASE_WORDS
+from yakt.server import machine_record
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 DIGEST = "sha256:" + "0123456789abcdef" * 4
@@ -285,3 +286,59 @@ def test_the_acl_for_monitoring_may_not_close_a_cluster_that_is_open_without_acl
     assert "remove first_monitoring_user" in helm(tmp_path, "template", "yakt", values=values, status=1).stderr
     access["allow_without_acl"] = "false"
     assert config_of(helm(tmp_path, "template", "yakt", values=values).stdout).access.first_monitoring_user
+
+
+def test_separate_machines_keeps_the_users_own_affinity(tmp_path: Path) -> None:
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+    own = {"topologyKey": "rack", "labelSelector": {"matchLabels": {"app": "kafka"}}}
+    affinity = {"podAffinity": {required: [own]}, "podAntiAffinity": {required: [own]}}
+    [pod] = pods_of(helm(tmp_path, "template", "yakt", values={"separateMachines": True, "affinity": affinity}).stdout)
+    added = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": pod["metadata"]["labels"]}}
+    assert pod["spec"]["affinity"] == {**affinity, "podAntiAffinity": {required: [own, added]}}
+
+
+@pytest.mark.parametrize("pods", [3, 5])
+def test_an_update_outlasts_the_dns_caches_and_fits_the_manuals_timeouts(tmp_path: Path, pods: int) -> None:
+    rendered = helm(tmp_path, "template", "yakt", values={"replicas": pods}).stdout
+    [pause_s] = [one["spec"]["minReadySeconds"] for one in objects_of(rendered) if one["kind"] == "StatefulSet"]
+    assert pause_s >= 30 + 30
+
+    restart_s = 120
+    upgrades = re.findall(r"helm upgrade .*--wait.*", (CHART.parents[1] / "docs/kubernetes.md").read_text())
+    timeouts_s = [60 * int(line.partition("--timeout ")[2].removesuffix("m")) for line in upgrades]
+    assert min(timeouts_s) >= pods * (restart_s + pause_s)
+
+
+def test_without_bootstrap_each_node_finds_a_record_of_its_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    rendered = helm(tmp_path, "template", "yakt", values={"allowBootstrap": False, "firstId": 9000}).stdout
+    [container] = pods_of(rendered)[0]["spec"]["containers"]
+    [mount] = [mount["mountPath"] for mount in container["volumeMounts"] if mount["name"] == "config"]
+    assert {"name": machine_record.VARIABLE, "value": mount} in container["env"]
+
+    [files] = [one["data"] for one in objects_of(rendered) if one["kind"] == "ConfigMap"]
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    monkeypatch.setenv(machine_record.VARIABLE, str(tmp_path))
+    for node in ("9000", "9001", "9002"):
+        monkeypatch.setenv("POD_INDEX", node)
+        assert machine_record.machine_record(config_of(rendered)).had_log()
+
+
+def test_an_alert_notices_that_the_backup_job_is_gone(tmp_path: Path) -> None:
+    need("promtool")
+    rendered = helm(tmp_path, "template", "--namespace=kafka", "yakt", values=EVERYTHING).stdout
+    [alerts] = [one["spec"] for one in objects_of(rendered) if one["kind"] == "PrometheusRule"]
+    (tmp_path / "alerts.yml").write_text(yaml.safe_dump(alerts))
+
+    firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
+    missing = {"labels": '{alertname="YaktBackupMissing"}', "value": 1}
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": 'kube_cronjob_info{namespace="kafka", cronjob="yakt-backup"}', "values": "1x70"}],
+        "promql_expr_test": [
+            {"expr": firing, "eval_time": "70m", "exp_samples": []},
+            {"expr": firing, "eval_time": "140m", "exp_samples": [missing]},
+        ],
+    }
+    (tmp_path / "cases.yml").write_text(yaml.safe_dump({"rule_files": ["alerts.yml"], "tests": [case]}))
+    run("promtool", "test", "rules", tmp_path / "cases.yml")

@@ -20,11 +20,17 @@
 {{- if $account.name }}{{ $account.name }}{{ else if $account.create }}{{ include "yakt.name" . }}{{ end -}}
 {{- end -}}
 
+{{/* "true" for allowBootstrap: false. After an upgrade with --reuse-values, the value can be missing. */}}
+{{- define "yakt.forbidsBootstrap" -}}
+{{- if eq (toString .Values.allowBootstrap) "false" }}true{{ end -}}
+{{- end -}}
+
 {{/* The entries of extraEnv. They follow the chart's own variables, so that a value can refer to $(POD_INDEX). */}}
 {{- define "yakt.extraEnv" -}}
 {{- $own := list "POD_INDEX" "YAKT_SERVER" -}}
 {{- if include "yakt.hasTls" (list . "line") }}{{ $own = append $own "YAKT_CA" }}{{ end -}}
 {{- if .Values.logins.secretName }}{{ $own = append $own "YAKT_USER" }}{{ end -}}
+{{- if include "yakt.forbidsBootstrap" . }}{{ $own = append $own "YAKT_MACHINE_DIR" }}{{ end -}}
 {{- $seen := list -}}
 {{- range .Values.extraEnv -}}
   {{- if has .name $own -}}

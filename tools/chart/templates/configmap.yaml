@@ -25,7 +25,16 @@ metadata:
   annotations:
     yakt/chart: {{ quote .Chart.Name }} # the chart's alias, if it has one
     yakt/largest: {{ quote $largest }}
+    {{- if include "yakt.separatesMachines" . }}
+    yakt/separate-machines: "true"
+    {{- end }}
 data:
+  {{- /* A pod has no machine that could record that its node has had a log, so the chart writes those records. */}}
+  {{- if include "yakt.forbidsBootstrap" . }}
+  {{- range $index := until (int $largest) }}
+  node-{{ add $index $.Values.firstId }}.cluster-id: "{{ include "yakt.clusterId" $ }}\n"
+  {{- end }}
+  {{- end }}
   node.toml: |
     [cluster]
     id = "{{ include "yakt.clusterId" . }}"

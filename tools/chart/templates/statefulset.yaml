@@ -29,7 +29,7 @@ spec:
         {{- with include "yakt.pairs" .Values.podAnnotations }}{{ trim . | nindent 8 }}{{ end }}
     spec:
       {{- include "yakt.pod" . | nindent 6 }}
-      affinity: {{ toJson .Values.affinity }}
+      affinity: {{ include "yakt.affinity" . }}
       priorityClassName: {{ quote .Values.priorityClassName }}
       topologySpreadConstraints:
         {{- range $key, $otherwise := dict "topology.kubernetes.io/zone" .Values.unevenZones "kubernetes.io/hostname" "DoNotSchedule" }}
@@ -73,7 +73,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            # The YAKT_ variables are the defaults for `kubectl exec POD -- yakt …`.
+            {{- if include "yakt.forbidsBootstrap" . }}
+            - {name: YAKT_MACHINE_DIR, value: /etc/yakt/config}
+            {{- end }}
+            # The following YAKT_ variables are the defaults for `kubectl exec POD -- yakt …`.
             - name: YAKT_SERVER
               value: {{ include "yakt.name" . }}-$(POD_INDEX).{{ include "yakt.domain" . }}:7201
             {{- if include "yakt.hasTls" (list . "line") }}
