@@ -41,6 +41,7 @@ PARTS = {
     "restores": _real("backups empty_cluster restored_controllers restores way_back"),
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
+    "kubernetes": ("tests/machines/kubernetes/",),
     "machines": ("tests/machines/",),
 }
 """The directories and files of each part."""

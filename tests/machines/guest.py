@@ -42,7 +42,7 @@ class Guest:
         host.run("mkfs.ext4", "-q", directory / "second.img", "2G")
         network.add_tap(f"tap{number}")
 
-    def boot(self):
+    def boot(self, memory="768M"):
         """Switch the power on, and wait until the guest takes commands. Its services may still be starting."""
         disks = ("ubda=root.img", "ubdb=second.img", "root=/dev/ubda", "rw", f"hostfs={self._shared}")
         link = (
@@ -56,7 +56,7 @@ class Guest:
         pinned = ("taskset", "--cpu-list", cores[self.number % len(cores)])
         with open(self.directory / "console.log", "ab") as console:
             self._kernel = subprocess.Popen(
-                self._network.command(*pinned, KERNEL, "mem=768M", *disks, *link, *consoles),
+                self._network.command(*pinned, KERNEL, f"mem={memory}", *disks, *link, *consoles),
                 cwd=self.directory,
                 env={**os.environ, "TMPDIR": "/dev/shm"},  # The guest's memory is a file there.
                 stdin=subprocess.DEVNULL,

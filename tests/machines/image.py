@@ -1,4 +1,4 @@
-"""The guests' root disk: the host's release of Debian, with systemd, Python and Java. It is built once, and cached."""
+"""The guests' root disks: the host's release of Debian, with systemd. Each is built once, and cached."""
 
 import fcntl
 import hashlib
@@ -16,7 +16,7 @@ from tests.support.releases import SOURCES
 KERNEL = "linux.uml"
 SHELL_PORT = 26000
 _MODULES = Path("/usr/lib/uml/modules")
-_PACKAGES = "systemd-sysv,udev,dbus,kmod,iproute2,netbase,passwd,procps,sudo,python3-venv,default-jre-headless"
+_PACKAGES = "systemd-sysv,udev,dbus,kmod,iproute2,netbase,passwd,procps"
 _ENABLED = ("guest-network.service", "guest-shell.socket")
 _MASKED = (
     "systemd-udev-trigger.service",  # Without it, systemd sees the data disk only when a test announces that disk.
@@ -61,11 +61,22 @@ StandardInput=socket
 
 
 def cached_image():
-    """The path of the disk. A change of its recipe or of the kernel replaces it."""
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "yakt" / "machines"
+    """The path of a disk with Python and Java."""
+    return cached_disk("machines", "sudo,python3-venv,default-jre-headless", _install_dependencies, dependencies())
+
+
+def cached_disk(name, packages, finish, inputs):
+    """The path of a disk with further packages. `finish` changes its root directory, depending only on `inputs`."""
+    packages = f"{_PACKAGES},{packages}"
+    recipe = (packages, _ENABLED, _MASKED, _FILES, inputs, sorted(os.listdir(_MODULES)))
+    return cached(name, recipe, lambda scratch: _build(scratch, packages, finish))
+
+
+def cached(name, recipe, build):
+    """The path of the file that `build` makes in an empty directory. A change of the recipe replaces the file."""
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "yakt" / name
     cache.mkdir(parents=True, exist_ok=True)
-    recipe = repr((_PACKAGES, _ENABLED, _MASKED, _FILES, _dependencies(), sorted(os.listdir(_MODULES))))
-    image = cache / f"{hashlib.sha256(recipe.encode()).hexdigest()[:16]}.img"
+    image = cache / f"{hashlib.sha256(repr(recipe).encode()).hexdigest()[:16]}.img"
 
     with open(cache / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -73,15 +84,19 @@ def cached_image():
             for outdated in cache.glob("*.img"):
                 outdated.unlink()
             with tempfile.TemporaryDirectory(dir=cache) as scratch:
-                _build(Path(scratch)).rename(image)
+                build(Path(scratch)).rename(image)
     return image
 
 
-def _build(scratch):
-    root = scratch / "root"
+def install_debian(root, packages):
     release = platform.freedesktop_os_release()["VERSION_CODENAME"]
-    options = ("--mode=root", "--variant=essential", "--dpkgopt=force-unsafe-io", f"--include={_PACKAGES}")
+    options = ("--mode=root", "--variant=essential", "--dpkgopt=force-unsafe-io", f"--include={packages}")
     run("unshare", "--mount", "mmdebstrap", *options, release, root, _mirror(release))
+
+
+def _build(scratch, packages, finish):
+    root = scratch / "root"
+    install_debian(root, packages)
 
     shutil.copytree(_MODULES, root / "lib/modules", symlinks=True, dirs_exist_ok=True)
     for name, text in _FILES.items():
@@ -89,7 +104,7 @@ def _build(scratch):
         (root / name).write_text(text)
     run("chroot", root, "systemctl", "enable", *_ENABLED)
     run("chroot", root, "systemctl", "mask", *_MASKED)
-    _install_dependencies(root)
+    finish(root)
 
     disk = scratch / "disk"
     run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0", "-d", root, disk, "4G")
@@ -99,12 +114,12 @@ def _build(scratch):
 def _install_dependencies(root):
     """Guests reach no package index, and their pip is slow. So it finds everything but YAKt already installed."""
     download = (sys.executable, "-m", "pip", "--python", "/usr/bin/python3", "download")
-    run(*download, "--dest", root / "root/wheels", *_dependencies())
+    run(*download, "--dest", root / "root/wheels", *dependencies())
     run("chroot", root, "/usr/bin/python3", "-m", "venv", "/opt/yakt")
-    run("chroot", root, "env", "-i", "/opt/yakt/bin/pip", "install", "--find-links", "/root/wheels", *_dependencies())
+    run("chroot", root, "env", "-i", "/opt/yakt/bin/pip", "install", "--find-links", "/root/wheels", *dependencies())
 
 
-def _dependencies():
+def dependencies():
     project = tomllib.loads((SOURCES / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
     return [*project["dependencies"], *extras["http"], *extras["shell"]]

@@ -1,0 +1,74 @@
+"""The release `yakt`, whose operator types the scripts of docs/kubernetes.md."""
+
+import yaml
+
+from tests.machines.kubernetes.images import REGISTRY
+from tests.support import manual
+from yakt.ops.setup.certs import make_authority, make_certificates
+
+PAGE = "kubernetes.md"
+_ADMIN_PASSWORD = {"name": "YAKT_PASSWORD", "valueFrom": {"secretKeyRef": {"name": "yakt-admin", "key": "password"}}}
+"""No terminal answers the prompts of `kubectl exec -it`."""
+
+
+def documented(heading):
+    """The YAML examples of a section."""
+    return [yaml.safe_load(text) for text in manual.scripts(PAGE, heading, "yaml")]
+
+
+class Release:
+    """The operator works in `directory`."""
+
+    def __init__(self, kubernetes, directory):
+        self.kubernetes = kubernetes
+        self.directory = directory
+        self.certificates = directory / "certs"
+        self.is_production = False
+
+        certificate, values = documented("Install")
+        (directory / "yakt.yaml").write_text(yaml.safe_dump({**values, "extraEnv": [_ADMIN_PASSWORD]}))
+        make_authority(self.certificates)
+        make_certificates(self.certificates, {0: certificate["spec"]["dnsNames"]}, [])
+        self.store_certificate()
+
+    def store_certificate(self):
+        """Write the Secret as cert-manager would."""
+        files = "tls.crt=certs/node0.pem,tls.key=certs/node0.key,ca.crt=certs/ca.pem"
+        secret = f"kubectl create secret generic yakt-tls --from-file={files} --dry-run=client --output=json"
+        self.run(f"{secret} | kubectl apply --namespace=kafka --server-side --validate=false -f-")
+
+    def check_out(self, wheel):
+        """Use the chart and the image that belong to this wheel."""
+        (self.directory / "tools").unlink(missing_ok=True)
+        (self.directory / "tools").symlink_to(wheel.sources / "tools")
+        self.set(image={"repository": f"{REGISTRY}/yakt", "tag": wheel.version})
+
+    def set(self, **values):
+        file = self.directory / "yakt.yaml"
+        file.write_text(yaml.safe_dump(yaml.safe_load(file.read_text()) | values))
+
+    def follow(self, heading, number, replacements=None):
+        """Run one script of a section, counting from 0."""
+        script = manual.scripts(PAGE, heading)[number]
+        for placeholder, text in (replacements or {}).items():
+            assert placeholder in script
+            script = script.replace(placeholder, text)
+        if self.is_production:
+            script = script.replace("-f yakt.yaml", "-f tools/chart/values-production.yaml -f yakt.yaml")
+        return self.run(script)
+
+    def run(self, script, **options):
+        return self.kubernetes.run(script, directory=self.directory, **options)
+
+    def yakt(self, command, **options):
+        return self.run(f"kubectl exec -i yakt-0 -- yakt {command} --timeout 2min", **options)
+
+    def pods(self):
+        """The nodes' pods, by ascending id."""
+        pods = self.kubernetes.get("pods")
+        return [pod for pod in pods if pod["metadata"]["labels"]["app.kubernetes.io/component"] == "node"]
+
+    def remove(self):
+        """Show the logs, and delete everything."""
+        self.run("kubectl get pods,events; kubectl logs --prefix --tail=60 -l app.kubernetes.io/name=yakt", check=False)
+        self.run("helm uninstall --ignore-not-found yakt; kubectl delete --all jobs,pods,pvc,secrets")
