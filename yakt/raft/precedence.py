@@ -11,7 +11,8 @@ votes for itself. Longer waits would slow down every failover, so the voters agr
 - The **successor** that a resigning leader has chosen goes before both rules.
 
 The preferred voter may be unable to win, for example because it can send but not receive. So in each epoch, a voter
-takes only one head start, and stands back only once before it and once after it. Then the election is Raft's again.
+takes only one head start, and stands back only once before it and once after it. If it only waited then, it also
+withdraws once. Then the election is Raft's again.
 """
 
 from yakt.ids import Instant, NodeId
@@ -114,12 +115,18 @@ def _stand_now(quorum: Quorum, effects: Effects, rival: NodeId) -> None:
 
 def _stand_back(quorum: Quorum, effects: Effects) -> None:
     contest = quorum.contest
-    if contest.stands_back_until is not None or contest.successor == quorum.me.id:
+
+    # An earlier wait may have been in vain, because the rival had given up before the grant arrived. The two pre-votes
+    # can then still cross, and would both succeed.
+    is_first_withdrawal = isinstance(quorum.role, Prospective) and not contest.has_withdrawn
+    may_stand_back = contest.stands_back_until is None or is_first_withdrawal
+    if not may_stand_back or contest.successor == quorum.me.id:
         return
     until = Instant(effects.now + _time_for_pre_vote(quorum))
 
     match quorum.role:
         case Prospective():
+            contest.has_withdrawn = True
             contest.stands_back_until = until
             transitions.end_pre_vote(quorum, effects, retry_at=until)
         case Follower() | Unattached() | Candidate() as role if role.deadline < until:

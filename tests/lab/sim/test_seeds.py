@@ -89,3 +89,8 @@ def test_a_distant_leader_stays_although_a_follower_has_not_measured_its_link(se
 def test_an_empty_voter_does_not_pass_a_leader_from_one_cluster_to_another(seed: int) -> None:
     outcome = simulate(seed, events=1000)
     assert not outcome.check, outcome.message
+
+
+def test_crossing_pre_votes_do_not_split_the_vote_after_a_voter_has_waited_in_vain() -> None:
+    outcome = simulate(1200012910, events=1000)
+    assert not outcome.check, outcome.message
