@@ -94,3 +94,8 @@ def test_an_empty_voter_does_not_pass_a_leader_from_one_cluster_to_another(seed:
 def test_crossing_pre_votes_do_not_split_the_vote_after_a_voter_has_waited_in_vain() -> None:
     outcome = simulate(1200012910, events=1000)
     assert not outcome.check, outcome.message
+
+
+def test_a_rolled_back_disk_may_bootstrap_with_other_voters_if_no_record_was_ever_written() -> None:
+    outcome = simulate(1200016750, events=1000)
+    assert not outcome.check, outcome.message
