@@ -432,6 +432,7 @@ class TestSeparateMachines:
         plane.do("DELETE", "/api/v1/namespaces/crowded/configmaps/yakt")  # `helm uninstall` leaves only the claims.
         assert self.WARNING in site.upgrade("yakt")
 
+    @pytest.mark.before_release
     def test_a_release_whose_pods_are_apart_gets_the_rule(self, plane: ControlPlane, tmp_path: Path) -> None:
         site = Site(plane, "spread")
         site.add_machines("f", "g", "h")
