@@ -430,9 +430,9 @@ async def test_snapshots_are_created_listed_and_verified(client: Client) -> None
     taken = await client.text("SNAPSHOT CREATE wait=true")
     assert taken.startswith("OK id=")
     listed = await client.text("SNAPSHOT LIST")
-    assert listed.startswith("- snapshot" + taken.removeprefix("OK").rstrip("\n"))
+    assert listed.startswith("- snapshot" + taken.removeprefix("OK").removesuffix(" voters=[1]\n"))
     name = taken.split()[1].removeprefix("id=")
-    assert await client.text(f"SNAPSHOT VERIFY {name}") == taken
+    assert await client.text(f"SNAPSHOT VERIFY {name}") == taken.replace(" voters=[1]", "")
     assert (await client.text("SNAPSHOT VERIFY 77")).startswith("ERR BAD_ARGUMENT")
     file = f"__cluster_metadata-0/{name}.checkpoint"
     client.node.files.flip(file, 90)
@@ -445,7 +445,7 @@ async def test_snapshot_create_without_wait_names_the_snapshot_that_is_written_l
     await client.ask("CONFIG SET client-metrics/a metrics=1")
     promised = await client.text("SNAPSHOT CREATE")
     assert promised.startswith("OK id=")
-    assert promised.endswith(" bytes=null records=null\n")
+    assert promised.endswith(" bytes=null records=null voters=[1]\n")
     assert await client.text("SNAPSHOT CREATE") == promised, "it is about to be written"
     await client.ask("CONFIG SET client-metrics/b metrics=1")
     later = await client.text("SNAPSHOT CREATE")
