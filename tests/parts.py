@@ -42,6 +42,7 @@ PARTS = {
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
     "kubernetes": ("tests/machines/kubernetes/",),
+    "lifecycle": ("tests/lifecycle/",),
     "machines": ("tests/machines/",),
 }
 """The directories and files of each part."""
