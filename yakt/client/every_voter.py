@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from yakt.client.blocking_connection import BlockingConnection
 from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, UNKNOWN, USAGE, status_of_end
-from yakt.client.login import Login
 from yakt.client.replies import parse_line
 from yakt.errors import RemoteProtocolError
 from yakt.line.replies import ReplyFormat, ReplyLine, format_end
@@ -27,32 +26,45 @@ _BEST_TO_WORST = (DONE, TROUBLE, REFUSED, USAGE, UNKNOWN, NOT_REACHED)
 
 
 class Verdict(NamedTuple):
-    """The `OK` line that stands for all servers, and the worst of their exit statuses."""
+    """The line that stands for all servers, and the worst of their exit statuses."""
 
     end: bytes
     status: int
 
 
-def ask_every_voter(
-    line: str, servers: Sequence[Address], tls: ssl.SSLContext | None, login: Login | None, form: ReplyFormat
-) -> Verdict:
-    """Send a line with HEALTH to all servers at once."""
-    with ThreadPoolExecutor(_THREADS_MAX) as pool:
-        replies = list(pool.map(lambda server: _ask(line, server, tls, login), servers))
+class _Received(NamedTuple):
+    sent: bytes
+    parsed: ReplyLine
 
+
+def ask_every_voter(
+    line: str, servers: Sequence[Address], tls: ssl.SSLContext | None, auth_line: str | None, form: ReplyFormat
+) -> Verdict:
+    """Send a line with HEALTH to all servers at once, after the line that logs in."""
+    with ThreadPoolExecutor(_THREADS_MAX) as pool:
+        received = list(pool.map(lambda server: _ask(line, server, tls, auth_line), servers))
+
+    replies = [one if isinstance(one, str) else one.parsed for one in received]
     statuses = [NOT_REACHED if isinstance(reply, str) else status_of_end(reply) for reply in replies]
+    status = max(statuses, key=_BEST_TO_WORST.index)
+
+    # If all servers that answer refuse, the request or the login is at fault, and not the quorum.
+    answers = [one for one in received if not isinstance(one, str)]
+    if answers and all(answer.parsed.kind != "ok" for answer in answers):
+        return Verdict(answers[0].sent, status)
+
     pairs = _combine({server: _health_of(reply) for server, reply in zip(servers, replies, strict=True)})
     first_word = line.split(maxsplit=1)[0]
     tag = first_word[1:] if first_word.startswith("@") else ""
     end = format_end(Answer(pairs), tag, form).rstrip("\n").encode()
-    return Verdict(end, max(statuses, key=_BEST_TO_WORST.index))
+    return Verdict(end, status)
 
 
-def _ask(line: str, server: Address, tls: ssl.SSLContext | None, login: Login | None) -> ReplyLine | str:
+def _ask(line: str, server: Address, tls: ssl.SSLContext | None, auth_line: str | None) -> _Received | str:
     """The server's reply, or why there is none."""
     try:
         with BlockingConnection(server, tls=tls) as connection:
-            if login is not None and (reply := _exchange(connection, login.line)).kind != "ok":
+            if auth_line is not None and (reply := _exchange(connection, auth_line)).parsed.kind != "ok":
                 return reply
             return _exchange(connection, line)
     except OSError as exc:
@@ -61,9 +73,10 @@ def _ask(line: str, server: Address, tls: ssl.SSLContext | None, login: Login | 
         return "this is not the line port of a node"
 
 
-def _exchange(connection: BlockingConnection, line: str) -> ReplyLine:
+def _exchange(connection: BlockingConnection, line: str) -> _Received:
     connection.send(line, "")
-    return parse_line(connection.receive_lines(time.monotonic() + ANSWER_S)[0])
+    sent = connection.receive_lines(time.monotonic() + ANSWER_S)[0]
+    return _Received(sent, parse_line(sent))
 
 
 def _health_of(reply: ReplyLine | str) -> Pairs:

@@ -1,5 +1,6 @@
 """The shell's connection to a cluster: to the first server that answers, and to the next one when that is lost."""
 
+import re
 from collections.abc import Callable, Sequence
 from typing import Literal
 
@@ -19,6 +20,7 @@ from yakt.line.replies import ReplyLine
 from yakt.net.address import Address
 
 CLIENT_NAME = "yakt-shell"
+_AUTH = r"(?i)\s*(@\S+\s+)?auth\s"
 
 
 class _AwaitedReply:
@@ -45,6 +47,8 @@ class ShellConnection:
         login: Login | None = None,
     ) -> None:
         self._login = login
+        self._auth_line = None if login is None else login.line
+        """The last login that a server has accepted. A script can change it with AUTH."""
         self._routing = Routing(servers)
         self._tls = find_tls()
         self._form = form
@@ -102,12 +106,14 @@ class ShellConnection:
         await awaited.is_over.wait()
         if awaited.end is None:
             raise ConnectionError("the connection was lost before the reply: the command may have been carried out")
+        if awaited.end.kind == "ok" and re.match(_AUTH, line):
+            self._auth_line = line
         return awaited.end
 
     async def ask_every_voter(self, line: str) -> Verdict:
         """Send a line with HEALTH to all servers, each over a connection of its own."""
         return await trio.to_thread.run_sync(
-            ask_every_voter, line, self._routing.servers, self._tls, self._login, self._form, abandon_on_cancel=True
+            ask_every_voter, line, self._routing.servers, self._tls, self._auth_line, self._form, abandon_on_cancel=True
         )
 
     async def close(self) -> None:
