@@ -56,7 +56,12 @@ def node(host):
 
 
 def is_trusted(certificate, authorities):
-    return subprocess.run(["openssl", "verify", "-trusted", authorities, certificate], capture_output=True, check=False).returncode == 0
+    return (
+        subprocess.run(
+            ["openssl", "verify", "-trusted", authorities, certificate], capture_output=True, check=False
+        ).returncode
+        == 0
+    )
 
 
 def expire(name):

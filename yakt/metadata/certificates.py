@@ -22,11 +22,6 @@ class Validity(msgspec.Struct, frozen=True, gc=False):
         share_s = _NOTICE_SHARE * (self.expires_at - self.begins_at)
         return min(max(share_s, NOTICE_MIN_S), NOTICE_MAX_S)
 
-    @property
-    def is_short(self) -> bool:
-        """Whether the certificate is valid for less than eight weeks."""
-        return self.notice_s < NOTICE_MAX_S
-
 
 class BrokerCertificate(msgspec.Struct, frozen=True, gc=False):
     """The client certificate with which one registration of a broker last reached the active controller."""
@@ -34,5 +29,3 @@ class BrokerCertificate(msgspec.Struct, frozen=True, gc=False):
     id: int
     epoch: int
     validity: Validity
-    is_reloaded: bool = False
-    """Whether the broker has short-lived certificates, and was seen to replace one without a restart."""
