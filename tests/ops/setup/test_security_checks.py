@@ -100,7 +100,7 @@ def test_every_security_property_of_kafka_is_classified(machine, stores):
     for key in (*of_kafka, "super.users", "allow.everyone.if.no.acl.found"):
         is_harmless = re.fullmatch(f"{CARRIES_OVER}|{ADMITS_NOBODY}|{NEVER_NEEDED}", key, re.VERBOSE)
         for prefix in ("", "listener.name.ctrl.") if key.startswith("ssl.") else ("",):
-            assert is_obstacle(prefix + key, "other") == (not is_harmless), key
+            assert is_obstacle(prefix + key, "required") == (not is_harmless), key
             assert is_obstacle(prefix + key, "${env:X}") == (not re.fullmatch(NEVER_NEEDED, key, re.VERBOSE)), key
 
 
@@ -113,12 +113,12 @@ def test_every_security_property_of_kafka_is_classified(machine, stores):
         (JAAS, "M required user_admin=hunter2;", 'M required user_admin="${file:a:b}";'),
         (JAAS, "M required user_admin=hunter2;", "M required user_admin=other;"),
         (JAAS, "M required user_admin=hunter2;", "M required user_admin=hunter2 user_bob=hunter2;"),
-        ("listener.name.ctrl.ssl.client.auth", "requested", "required"),
+        ("listener.name.ctrl.ssl.client.auth", "required", "always"),
         ("listener.name.ctrl.plain.sasl.server.callback.handler.class", "", "my.Ldap"),
         ("listener.name.client.principal.builder.class", "org.apache.kafka.x.DefaultKafkaPrincipalBuilder", "my.Own"),
         ("sasl.server.callback.handler.class", "org.apache.kafka.x.PlainServerCallbackHandler", "org.apache.kafka.My"),
         ("ssl.engine.factory.class", "org.apache.kafka.x.DefaultSslEngineFactory", "my.DefaultSslEngineFactory"),
-        ("ssl.enabled.protocols", "TLSv1.3,TLSv1.2", "TLSv1.3"),
+        ("ssl.enabled.protocols", "TLSv1.3", "TLSv1.1"),
         ("ssl.trustmanager.algorithm", "PKIX", "Spiffe"),
         ("sasl.enabled.mechanisms", "SCRAM-SHA-256", "SCRAM-SHA-512"),
     ],
