@@ -76,6 +76,10 @@ class Issued:
         extensions = f"subjectAltName = {names}" if hosts else "basicConstraints = CA:FALSE"
         return self._issue("node" if hosts else "alice", extensions, days, begins_in_s, digest, key)
 
+    def issue_for_server(self, host: str) -> "Issued":
+        """A certificate that no client can use, as public authorities issue them."""
+        return self._issue("server", f"subjectAltName = DNS:{host}\nextendedKeyUsage = serverAuth", 50)
+
     def _issue(
         self,
         name: str,

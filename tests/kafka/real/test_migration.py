@@ -12,7 +12,6 @@ import ssl
 from functools import partial
 from pathlib import Path
 
-import attrs
 import pytest
 import trio
 from trio.to_thread import run_sync
@@ -22,6 +21,7 @@ from tests.kafka.lab.combined import CLUSTER_ID, HANGS_S
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.lab.secured_clients import ADMIN_PASSWORD, SERVER_PROPERTIES, Tenants
+from tests.kafka.real.company_migration import Program, run, stop
 from tests.support.company import new_root
 from tests.support.login_servers import convert_stores, make_server_stores
 from tests.support.polling import until
@@ -56,35 +56,6 @@ ATTEMPTS = {
     "list the ACLs": (apis.DESCRIBE_ACLS, security.DescribeAclsRequest(1, None, 1, None, None, 1, 1)),
 }
 NOT_CONTROLLER = 41
-
-
-@attrs.define(eq=False, kw_only=True)
-class Program(processes.Process):
-    """A node or a broker whose files the test does not write."""
-
-    words: list[str]
-
-    def command(self):
-        return self.words
-
-    def is_serving_line(self, line):
-        return "Kafka Server started" in line or " serving: " in line
-
-
-async def run(*words, status=0):
-    """Run a command, and show and return its output. Any exit status is accepted if `status` is None."""
-    command = yakt_command(*words[1:]) if words[0] == "yakt" else words
-    done = await trio.run_process(command, capture_stdout=True, capture_stderr=True, check=False)
-    output = (done.stderr + done.stdout).decode()
-    print(f"$ {shlex.join(words)}\n{output}", end="")
-    assert status in (None, done.returncode), output
-    return output
-
-
-async def stop(programs):
-    await processes.stop(programs, HANGS_S, print)
-    for program in programs:
-        await program.wait_until("down")
 
 
 def in_manual(start):
