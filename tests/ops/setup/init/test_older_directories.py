@@ -87,3 +87,13 @@ def test_a_loopback_cluster_follows_its_directory(old):
     assert "The directory has moved" in init("--update")
     assert [name for name, data in files().items() if b"/it'" in data or b"/second/" in data] == []
     check_files_agree({1: "127.0.0.1"})
+
+
+def test_brokers_keep_their_ids_if_their_list_was_edited(old):
+    old("init cluster --hosts n1 --brokers b1,b2,b3 --release-version 4.2")
+    old("init cluster --add-brokers b4")
+    shutil.rmtree(CLUSTER / "b1")
+    edit("admin/init.toml", "b1,b2,b3", "b2,b3,b4")
+    assert "Your edits" not in init("--renew")
+    assert '["12@b2", "13@b3", "14@b4"]' in (ADMIN / "init.toml").read_text()
+    check_files_agree({1: "n1"})

@@ -4,6 +4,7 @@ import json
 import shlex
 from collections.abc import Callable, Iterable
 
+from yakt.config.text import decode_text
 from yakt.metadata.recommended import Setting, Value
 
 
@@ -49,3 +50,8 @@ def _escape_for_java(character: str) -> str:
     # Kafka reads its files as Latin-1, so other characters are written as their UTF-16 code units.
     units = character.encode("utf-16-be").hex(" ", 2).split()
     return "".join(f"\\u{unit}" for unit in units)
+
+
+def decoded(text: str) -> str:
+    """A file's text as a node reads it, even if an editor for Windows has saved it. Raises ValueError."""
+    return decode_text(text.encode(errors="surrogateescape"))

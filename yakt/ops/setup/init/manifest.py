@@ -8,7 +8,7 @@ import msgspec
 
 from yakt.errors import ConfigError
 from yakt.metadata.recommended import Setting
-from yakt.ops.setup.init.formats import toml_table
+from yakt.ops.setup.init.formats import decoded, toml_table
 from yakt.ops.setup.init.layout import (
     ADMIN_DIRECTORY,
     Layout,
@@ -71,7 +71,7 @@ def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
         advice = f"name the directory that `yakt init` wrote for the cluster. If the file is lost, {IF_LOST}"
         raise refusal(f"{path} does not exist: {advice}")
     try:
-        manifest = msgspec.toml.decode(text.removeprefix("\ufeff"), type=_Manifest)
+        manifest = msgspec.toml.decode(decoded(text), type=_Manifest)
         cluster = manifest.cluster
         first = plan_cluster(directory, cluster.id, cluster.release_version, cluster.hosts, cluster.brokers)
         if (current := manifest.current) is None:
@@ -84,7 +84,7 @@ def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
             rotation=current.rotation,
         )
         return checked(layout, "[current]"), True
-    except (msgspec.DecodeError, RecursionError, UnicodeError) as exc:
+    except (msgspec.DecodeError, RecursionError, ValueError) as exc:
         raise refusal(f"{path} is damaged: {exc}; correct it, or restore it from a backup") from None
     except ConfigError as exc:
         raise ConfigError([*exc.problems, *refusal(f"that problem was found in {path}").problems]) from None
