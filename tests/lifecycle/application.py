@@ -22,7 +22,8 @@ RESULTS = "tmp/results"
 def write(settings):
     stop = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
-    producer = Producer(settings | {"acks": "all"})
+    # Without idempotence, which is off by default, a retry after a change of the leader can store a record twice.
+    producer = Producer(settings | {"acks": "all", "enable.idempotence": True, "max.in.flight": 1})
     run = uuid.uuid4().hex
     with Path("/", RESULTS).open("a", buffering=1) as results:
 

@@ -99,16 +99,21 @@ def _roll(cluster, only):
 
 def rotate_ca(cluster):
     """Afterwards, neither a copy of an old key works, nor a password that was set with it."""
-    cluster.admin.run("cp cluster/b1/broker11.pem stolen.pem")
-    cluster.ask("scram set all-brokers password=planted --cert stolen.pem --key stolen.pem")
-
     operator = cluster.operator
-    [stages] = manual.scripts("security.md", "Rotate the CA")
-    for stage in stages.splitlines():
-        printed = operator.follow_printed(operator.type(stage))
+    trust, issue, finish = manual.scripts("security.md", "Rotate the CA")[0].splitlines()
+    cluster.admin.run("cp cluster/b1/broker11.pem stolen.pem")
+    operator.follow_printed(operator.type(trust))
+    operator.follow_printed(operator.type(issue))
+
+    # The old key works until the last stage.
+    cluster.ask("scram set all-brokers password=planted --cert stolen.pem --key stolen.pem")
+    *steps, check = steps_of(operator.type(finish))
+    printed = "".join(operator.follow_step(step) for step in steps)
     for host in cluster.nodes:
         assert not _is_accepted(cluster, "stolen.pem", host)
         assert _is_accepted(cluster, "cluster/b1/broker11.pem", host)
 
     assert "scram user=all-brokers" in printed
+    assert "super_user_password" in cluster.ask("check", check=False)
     assert "all-brokers" not in operator.follow_manual("security.md", "Lock out a stolen key")
+    operator.follow_step(check)

@@ -76,10 +76,11 @@ class Operator:
         return script.replace("nodeN", key.stem)
 
     def follow_printed(self, printed):
-        """Returns what the steps have printed on the administrator's host."""
-        return "".join(self.follow_step(step) for step in steps_of(printed))
+        for step in steps_of(printed):
+            self.follow_step(step)
 
     def follow_step(self, step, *, only_on=NAMES):
+        """Returns what the step has printed on the administrator's host."""
         self.effort["hand edits"] += len(_EDITS.findall(step.text))
         if not step.script or self._is_left_out(step):
             return ""
