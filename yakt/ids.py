@@ -23,6 +23,9 @@ ZERO_UUID = Uuid(bytes(16))
 METADATA_TOPIC_ID = Uuid(bytes(15) + b"\x01")
 FOUNDED = b"new-"
 """The prefix of a lineage id that a first leader gives when it bootstraps a cluster."""
+CLUSTER_ID_PATTERN = "[ -~]{1,255}"
+"""Kafka treats a cluster id as an opaque string. So it is never normalized, and is escaped wherever it is written."""
+CLUSTER_ID_WORDS = "1 to 255 printable ASCII characters"
 
 
 def format_uuid(uuid: Uuid) -> str:

@@ -90,7 +90,7 @@ VOTER_1 = '    { id = 1, address = "10.0.0.1:7101" },\n'
 @pytest.mark.parametrize(
     ("old", "new", "message"),
     [
-        ('id = "test"', 'id = ""', 'f:2: the text "" is not allowed: 1 to 22 characters'),
+        ('id = "test"', 'id = ""', 'f:2: the text "" is not allowed: 1 to 255 printable'),
         ('id = "test"', 'id = "a+b"', 'f:2: the text "a+b" is not allowed'),
         ('id = "test"', f'id = "{"x" * 23}"', "f:2: the text"),
         ('id = "test"', "id = 7", "f:2: text in quotes is needed, found 7 @ $.cluster.id"),

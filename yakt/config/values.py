@@ -9,16 +9,19 @@ import attrs
 import cattrs
 from cattrs.gen import make_dict_structure_fn, override
 
+from yakt.config.cluster_id import LITERAL
 from yakt.config.policies import check_policy, parse_rules
 from yakt.config.settings import (
     Between,
+    ClusterId,
     FilePath,
     Form,
     TlsUse,
     VoterAddress,
 )
+from yakt.ids import CLUSTER_ID_PATTERN, CLUSTER_ID_WORDS
 from yakt.metadata.policies import ConfigRule, TopicPolicy
-from yakt.metadata.secret_text import without_secrets
+from yakt.metadata.secret_text import REDACTED, without_secrets
 from yakt.net.address import Address
 from yakt.net.certificates import PrincipalRule
 from yakt.net.principal_rules import check_rules
@@ -84,6 +87,18 @@ def _to_text(value: object, _: object = None) -> str:
     if not isinstance(value, str):
         raise ValueError(f"text in quotes is needed, found {_is_a(value)}")
     return value.strip()
+
+
+def _to_cluster_id(value: object, _: object) -> str:
+    if isinstance(value, dict) and value.keys() == {LITERAL} and isinstance(value[LITERAL], str):
+        text: str = value[LITERAL]
+    else:
+        text = _to_text(value)
+        if REDACTED in text:
+            raise ValueError(f'{_is_a(text)} looks like a secret: if it is the id, write {{ {LITERAL} = "ID" }}')
+    if not re.fullmatch(CLUSTER_ID_PATTERN, text):
+        raise ValueError(f"{_is_a(text)} is not allowed: {CLUSTER_ID_WORDS}")
+    return text
 
 
 def _to_address(value: object, _: object) -> Address:
@@ -206,6 +221,7 @@ CONVERTER.register_structure_hook_func(lambda kind: kind == bool | None, _to_boo
 CONVERTER.register_structure_hook_factory(_is_tuple, _to_tuple)
 CONVERTER.register_structure_hook_factory(_is_annotated_with(Between), _to_number_between)
 CONVERTER.register_structure_hook_factory(_is_annotated_with(Form), _to_text_of_form)
+CONVERTER.register_structure_hook_func(lambda kind: kind == ClusterId, _to_cluster_id)
 CONVERTER.register_structure_hook_factory(attrs.has, _to_table)
 CONVERTER.register_structure_hook(TopicPolicy, _to_policy)
 CONVERTER.register_structure_hook_func(lambda kind: kind is _Rules, lambda value, _: parse_rules(value))

@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from yakt.config.cluster_id import LITERAL
 from yakt.config.toml_lines import TomlPath
 
 ID_VARIABLE = "YAKT_NODE_ID"
@@ -30,7 +31,7 @@ def fill_in(document: dict[str, Any], environment: Mapping[str, str], node_id: i
     for path, holder in list(_texts(document, ())):
         text = holder[path[-1]]
         names = _REFERENCE.findall(text)
-        if not names or not any(step in _KEYS for step in path[-2:]):
+        if not names or path[-1] == LITERAL or not any(step in _KEYS for step in path[-2:]):
             continue
         if missing := [name for name in names if not environment.get(name)]:
             faults[path] = f'"{text}" needs the environment variable {missing[0]}, which is not set'

@@ -1,6 +1,7 @@
 """Reads certificates: their principal, the hosts and nodes that they are valid for, and why one was rejected. Pure."""
 
 import ipaddress
+import re
 import ssl
 from collections.abc import Collection, Iterator, Mapping
 from typing import Annotated, Any, TypeAlias
@@ -165,6 +166,19 @@ def covers(name: str, host: str) -> bool:
     return bool(label) and domain == name[2:] and _address(host) is None
 
 
+def node_uri(cluster_id: str, node: int) -> str:
+    """The name of a node in its certificate. All but letters, digits, _ and - are percent-encoded in the id."""
+    escaped = re.sub(r"[^A-Za-z0-9_-]", lambda found: f"%{ord(found[0]):02X}", cluster_id)
+    return f"{_SCHEME}{escaped}/{node}"
+
+
+def broker_uri(broker: int) -> str:
+    """A name that no node has, because `node_uri` encodes dots. A certificate with it is therefore not valid for any
+    node, not even one on the same host.
+    """
+    return f"{_SCHEME}kafka.broker/{broker}"
+
+
 def name_problem(
     certificate: Mapping[str, Any], cluster_id: str, node: int, hosts: Collection[str], own_names: Collection[str] = ()
 ) -> str | None:
@@ -174,7 +188,7 @@ def name_problem(
     host. A wildcard is accepted only if it is also in `own_names`, the names of the verifying node. Otherwise any of a
     company's web servers with a wildcard certificate for its domain could act as a node.
     """
-    wanted = f"{_SCHEME}{cluster_id}/{node}"
+    wanted = node_uri(cluster_id, node)
     uris = [uri for uri in names_of(certificate, "URI") if uri.startswith(_SCHEME)]
     names = uris or list(names_of(certificate, "DNS", "IP Address"))
     fitting = [] if uris else [name for name in names if any(covers(name, host) for host in hosts)]

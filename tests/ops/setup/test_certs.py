@@ -67,7 +67,7 @@ def test_a_half_rotated_ca_is_explained(tmp_path, capsys):
         (["1=a", "--user", "ca"], '"ca" cannot be a user'),
         (["1=a", "--user", "../x"], '"../x" cannot be a user'),
         (["1=a", "--days", "0"], "--days 0 is not between 1 and 3650"),
-        (["1=a", "--cluster", "a b"], "--cluster a b is not a cluster id"),
+        (["1=a", "--cluster", "ä"], "--cluster ä is not a cluster id"),
     ],
 )
 def test_wrong_words_make_nothing(

@@ -32,12 +32,17 @@ data:
   {{- /* A pod has no machine that could record that its node has had a log, so the chart writes those records. */}}
   {{- if include "yakt.forbidsBootstrap" . }}
   {{- range $index := until (int $largest) }}
-  node-{{ add $index $.Values.firstId }}.cluster-id: "{{ include "yakt.clusterId" $ }}\n"
+  node-{{ add $index $.Values.firstId }}.cluster-id: {{ printf "%s\n" (include "yakt.clusterId" $) | quote }}
   {{- end }}
   {{- end }}
   node.toml: |
     [cluster]
-    id = "{{ include "yakt.clusterId" . }}"
+    {{- $clusterId := include "yakt.clusterId" . }}
+    {{- if regexMatch "^[A-Za-z0-9_-]{1,22}$" $clusterId }}
+    id = "{{ $clusterId }}"
+    {{- else }}
+    id = { literal = {{ quote $clusterId }} }
+    {{- end }}
     {{- with include "yakt.releaseVersion" . }}
     release_version = "{{ . }}"
     {{- end }}
