@@ -91,8 +91,8 @@ VOTER_1 = '    { id = 1, address = "10.0.0.1:7101" },\n'
     ("old", "new", "message"),
     [
         ('id = "test"', 'id = ""', 'f:2: the text "" is not allowed: 1 to 255 printable'),
-        ('id = "test"', 'id = "a+b"', 'f:2: the text "a+b" is not allowed'),
-        ('id = "test"', f'id = "{"x" * 23}"', "f:2: the text"),
+        ('id = "test"', 'id = "ä"', 'f:2: the text "ä" is not allowed'),
+        ('id = "test"', f'id = "{"x" * 256}"', "f:2: the text"),
         ('id = "test"', "id = 7", "f:2: text in quotes is needed, found 7 @ $.cluster.id"),
         ('id = "test"\n', "", "f:1: is missing @ $.cluster.id"),
         ("id = 1\ndata", 'id = "1"\ndata', 'f:8: a whole number is needed, found the text "1": remove the quotes @'),
@@ -175,7 +175,7 @@ def test_voters_must_be_an_array_that_is_not_empty(voters: str) -> None:
 def test_all_faults_are_reported_in_the_order_of_the_file() -> None:
     text = """\
 [cluster]
-id = "no good"
+id = "nö good"
 voters = [
     { id = 1, address = "127.0.0.1:7101" },
     { id = 1, address = "127.0.0.1:7101" },
@@ -434,3 +434,17 @@ def test_the_acl_for_monitoring_may_not_close_a_cluster_that_is_open_without_acl
     assert "Remove first_monitoring_user" in fault
     for setting in (is_open, monitoring):
         parse_config(f"{SMALL}\n[access]\n{setting}", "f")
+
+
+@pytest.mark.parametrize(
+    ("settings", "words"),
+    [
+        ('client_certificates = "required"', 'needs protocol = "SSL"'),
+        ('mechanisms = ["PLAIN"]', 'need protocol = "SASL_SSL"'),
+        ('protocol = "SASL_PLAINTEXT"\nmechanisms = []', "at least one mechanism"),
+        ('protocol = "SASL_PLAINTEXT"\nmechanisms = ["OAUTHBEARER"]', "is not allowed"),
+    ],
+)
+def test_a_restriction_that_the_kafka_listener_cannot_enforce_is_refused(settings: str, words: str) -> None:
+    with pytest.raises(ConfigError, match=words):
+        parse_config(f"{SMALL}[kafka]\n{settings}\n", "f")

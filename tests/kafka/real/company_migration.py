@@ -82,7 +82,7 @@ class Company:
         self.tools = tools
         self.directory = directory
         self.monkeypatch = monkeypatch
-        self.places = {place.node.id: place for place in dev_configs(directory, nodes=5, base_port=0)}
+        self.places = {place.node.id: place for place in dev_configs(directory, nodes=6, base_port=0)}
         self.controllers = []
         self.brokers = []
         self.nodes = []
@@ -148,7 +148,10 @@ class Company:
             try:
                 yield
             finally:
-                processes.kill_all([*self.nodes, *self.brokers, *self.controllers])
+                programs = [*self.nodes, *self.brokers, *self.controllers]
+                processes.kill_all(programs)
+                for program in programs:
+                    await program.wait_ended()
 
     async def start(self, programs):
         for program in programs:

@@ -12,10 +12,16 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+import trio
 
+from tests.kafka.harness import Client
+from tests.kafka.logins import give
 from tests.support.kafka_directories import UUID, with_log
 from tests.support.polling import eventually
 from yakt.config.file import load_config
+from yakt.kafka import apis
+from yakt.kafka.messages.cluster import DescribeClusterRequest
+from yakt.kafka.messages.connections import SaslHandshakeRequest
 from yakt.lab.dev.own_command import yakt_command
 from yakt.metadata import records as r
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS
@@ -298,3 +304,108 @@ def test_the_uncommented_table_serves_metrics(machine, stores, listener):
             context.load_cert_chain(config.tls.certificate, config.tls.key)
         with urllib.request.urlopen(url, context=context, timeout=60) as response:
             assert b"# HELP yakt_" in response.read()
+
+
+OWN_CLIENT_AUTH = "listener.name.ctrl.ssl.client.auth"
+TLS13 = "ssl.enabled.protocols=TLSv1.3\n"
+
+
+@pytest.mark.parametrize(
+    ("properties", "setting", "other"),
+    [
+        (SSL, 'client_certificates = "none"', ""),
+        (SSL, "required = false", "required = true"),
+        (f"{MTLS}{OWN_CLIENT_AUTH}=none\n", 'client_certificates = "none"', ""),
+        (MTLS, 'client_certificates = "required"', 'client_certificates = "none"'),
+        (f"{SECURED}ssl.client.auth=required\n", 'client_certificates = "none"', 'client_certificates = "required"'),
+        (
+            f"{SECURED}{OWN_CLIENT_AUTH}=REQUIRED\n",
+            'client_certificates = "required"',
+            'client_certificates = "requested"',
+        ),
+        (SECURED + SCRAM, 'mechanisms = ["SCRAM-SHA-256"]', ""),
+        (SECURED, 'mechanisms = ["PLAIN"]', 'mechanisms = ["SCRAM-SHA-512"]'),
+        (SSL + TLS13, 'min_version = "1.3"', ""),
+    ],
+)
+def test_the_check_asks_for_the_setting_that_admits_whom_kafka_did(machine, check, properties, setting, other):
+    check(properties, 0)
+    file = Path("node3001.toml")
+    file.write_text(file.read_text().replace(setting, other))
+    assert f"set {setting} in" in machine.check(5)
+
+
+def test_a_file_for_mtls_from_an_earlier_release_still_passes(machine, check):
+    check(MTLS, 0)
+    file = Path("node3001.toml")
+    file.write_text(re.sub("client_certificates.*", "", file.read_text()))
+    machine.check(0)
+
+
+def keystore_of(issued):
+    """Write the keystore, and return the property that names it."""
+    Path("keystore").touch(0o600)
+    Path("keystore").write_text(issued.key.read_text() + issued.pem.read_text())
+    return "ssl.keystore.location=keystore\n"
+
+
+def test_a_controllers_certificate_that_peers_would_refuse_is_an_obstacle(check, root):
+    assert "needs serverAuth and clientAuth" in check(SSL + keystore_of(root.issue_for_server("k1")), 5)
+
+
+async def try_port(root, issued, has_sasl, version=ssl.TLSVersion.TLSv1_3, mechanism="PLAIN"):
+    """The error code of a request that only super users may send, or of the login; None if TLS fails."""
+    context = ssl.create_default_context(cafile=root.pem)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.maximum_version = version
+    if issued is not None:
+        context.load_cert_chain(issued.pem, issued.key)
+    port = kafka_properties.PEER_PORT + 300
+    async with await trio.open_ssl_over_tcp_stream(
+        "localhost", port, ssl_context=context, https_compatible=True
+    ) as stream:
+        client = Client(stream)
+        try:
+            if has_sasl:
+                answer = await client.ask(apis.SASL_HANDSHAKE, 1, SaslHandshakeRequest(mechanism))
+                assert answer.mechanisms == ("PLAIN",)
+                if answer.error_code:
+                    return answer.error_code
+                await give(client, b"\0admin\0hunter2")
+            return (await client.ask(apis.DESCRIBE_CLUSTER, 1, DescribeClusterRequest(endpoint_type=2))).error_code
+        except (trio.BrokenResourceError, EOFError):
+            return None
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.parametrize(
+    ("has_sasl", "client_auth"),
+    [
+        (False, "none"),
+        (True, "required"),
+        pytest.param(False, "requested", marks=pytest.mark.before_release),
+        pytest.param(False, "required", marks=pytest.mark.before_release),
+        pytest.param(True, "none", marks=pytest.mark.before_release),
+        pytest.param(True, "requested", marks=pytest.mark.before_release),
+    ],
+)
+def test_a_node_admits_whom_kafka_did_also_with_a_new_certificate(machine, stores, root, has_sasl, client_auth):
+    alice = root.issue()  # She is no super user, so she is served only as the SASL user.
+    clients = (None, root.issue_for_server("localhost"), alice)
+    expected = {"none": [0, 0, 0], "requested": [0, None, 0], "required": [None, None, 0]}[client_auth]
+
+    def check_clients():
+        assert [trio.run(try_port, root, issued, has_sasl) for issued in clients] == expected
+        assert trio.run(try_port, root, alice, has_sasl, ssl.TLSVersion.TLSv1_2) is None
+        if has_sasl:
+            assert trio.run(try_port, root, alice, True, ssl.TLSVersion.TLSv1_3, "SCRAM-SHA-256") == 33
+
+    listener = f"{SECURED if has_sasl else SSL}{TLS13}{OWN_CLIENT_AUTH}={client_auth}\n"
+    with migrated(machine, stores + keystore_of(root.issue("localhost")) + listener, ADMIN) as told:
+        export = re.search("export .*", told)[0] + (" YAKT_PASSWORD=hunter2" if has_sasl else "")
+        subprocess.run(f"{export}; {shlex.join(yakt_command('snapshot', 'save', 'backup'))}", shell=True, check=True)
+        check_clients()
+        keystore_of(root.issue("localhost"))
+        eventually(Path("log").read_text, lambda text: "certificate read again" in text)
+        check_clients()

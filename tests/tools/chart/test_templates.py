@@ -129,6 +129,15 @@ def test_the_production_values_are_the_recommended_configuration(tmp_path: Path)
     assert [*port_warnings(config), lockout_warning(config)] == [None]
 
 
+@pytest.mark.parametrize("cluster_id", ["MkU3OEVBNTcwNTJENDM2Qg==", ' "${HOME}" \\n #%s <&> { id = 1 } '])
+def test_any_cluster_id_reaches_the_nodes_and_their_records(tmp_path: Path, cluster_id: str) -> None:
+    values = json.dumps({"clusterId": cluster_id, "allowBootstrap": False})
+    rendered = helm(tmp_path, "template", "yakt", "--is-upgrade", values=values).stdout
+    [files] = [one["data"] for one in yaml.safe_load_all(rendered) if one and "node.toml" in one.get("data", ())]
+    assert parse_config(files["node.toml"], "node.toml").cluster.id == cluster_id
+    assert {text for name, text in files.items() if name.endswith(".cluster-id")} == {f"{cluster_id}\n"}
+
+
 def test_the_rules_for_settings_are_those_of_a_node(rewrite: bool) -> None:
     path = CHART / "settings.json"
     if rewrite:

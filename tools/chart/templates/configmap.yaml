@@ -13,7 +13,7 @@ file lists a majority of the largest size that the cluster has ever had. That si
 which `helm install` and `helm upgrade` can do, but `helm template` cannot.
 */}}
 {{- $before := lookup "v1" "ConfigMap" .Release.Namespace (include "yakt.name" .) }}
-{{- $namedBefore := regexFindAll "{ id = " (dig "data" "node.toml" "" $before) -1 | len }}
+{{- $namedBefore := regexFindAll "(?m)^ *{ id = " (dig "data" "node.toml" "" $before) -1 | len }}
 {{- $largest := dig "metadata" "annotations" "yakt/largest" $namedBefore $before | int | max $replicas }}
 {{- $named := .Values.beginAlone | empty | ternary (max $replicas 2 (add1 (div $largest 2))) 1 }}
 apiVersion: v1
