@@ -112,7 +112,7 @@ def test_what_does_not_carry_over_is_listed_without_secrets(translate: Translate
         ),
         "listener.name.ctrl.ssl.keystore.location": "/etc/kafka.jks",
         "ssl.truststore.certificates": "hunter2",
-        "sasl.enabled.mechanisms": "PLAIN,GSSAPI",
+        "sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER",
         "create.topic.policy.class.name": "org.example.Policy",
         "num.io.threads": "8",
         "plugin.token": "hunter2",

@@ -10,6 +10,7 @@ from yakt.image.image import MetadataImage
 from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.state import load_image
 from yakt.net.address import Address
+from yakt.ops.command_config.jaas_file import shown_path, system_properties
 from yakt.ops.garbled_properties import parse_without_stray_secrets
 from yakt.ops.setup.combined import directory_beside
 from yakt.ops.setup.kafka_properties import Stored, Translation
@@ -32,9 +33,10 @@ class KafkaServer:
 
 def read_server(file: Path) -> KafkaServer:
     """Read and translate a server's properties. Raises ConfigError."""
+    java = {name: shown_path(value) for name, value in system_properties().items()}  # The node's file is public.
     try:
         text = properties.read_file(file).as_java_reads_it()
-        translation = Translation(parse_without_stray_secrets(text), str(file))
+        translation = Translation(parse_without_stray_secrets(text), str(file), java)
         log_dirs = [Path(os.path.realpath(one)) for one in (translation.data, *translation.log_dirs)]
     except ValueError as exc:
         raise ConfigError([f"{file}: {exc}"]) from None

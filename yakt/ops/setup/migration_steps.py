@@ -4,6 +4,8 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
+from yakt.image.access import AccessRules
+from yakt.ops.setup.administrator import administrator
 from yakt.ops.setup.combined import format_voters
 from yakt.ops.setup.kafka_server import KafkaServer
 from yakt.ops.setup.node_service import OVERRIDE_FILE, NodeService
@@ -95,7 +97,10 @@ def _look(server: KafkaServer, step: int) -> Iterator[str]:
     translation = server.translation
     line = translation.tables["line"]
     variables = [f"YAKT_SERVER={line.get('advertised', line['listen'])}"]
-    if translation.mechanism:
+    if translation.mechanism == "GSSAPI" and server.image is not None:  # The line port does not accept that login.
+        rules = translation.rules or AccessRules(frozenset(), allow_without_acl=True)
+        variables.append(f"YAKT_USER={administrator(rules, server.image)}")
+    elif translation.mechanism:
         variables.append(f"YAKT_USER={translation.user or 'USER'}")
     elif translation.requires_login:
         tls = translation.tables["tls"]
