@@ -31,6 +31,7 @@ EXEMPT = {
     c.ElectPreferredLeaders, c.AlterIsr, c.AlterPartitions, c.AssignDirectories, c.AlterQuota, c.DeleteQuotas,
     c.SetScramCredential, c.UpsertScramCredential, c.DeleteScramCredentials, c.AddAcls, c.DeleteAcls, c.DeleteToken,
     c.AllocateProducerIds, c.RegisterProducer, c.DeleteProducer, c.AddVoter, c.RemoveVoter,
+    c.CreateToken, c.RenewToken, c.ExpireToken,
     c.Batch,  # Each of its commands is judged.
 }  # fmt: skip
 BROKERS = (11, 12, 13, 14)
@@ -53,6 +54,7 @@ UNRELATED = [
     ),
     c.DeleteToken("t"), c.DeleteProducer(1), c.UnregisterController(7), c.RegisterController(7, b"i" * 16),
     c.UpsertScramCredential("a", 1, 4096, b"salt", bytes(32)),
+    c.CreateToken("User:a", "User:a", (), -1), c.RenewToken("t", "User:a", 1), c.ExpireToken("t", "User:a", 1),
 ]  # fmt: skip
 
 

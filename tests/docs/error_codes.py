@@ -7,7 +7,9 @@ MEANINGS = {
     "CONFLICT": "The command conflicts with the state: for example, something has changed since `if-offset=`, or the "
     "request id was used for another command.",
     "CORRUPT_SNAPSHOT": "The snapshot is corrupt. Take a new one.",
+    "DELEGATION_TOKEN_EXPIRED": "The token has expired.",
     "DELEGATION_TOKEN_NOT_FOUND": "There is no token with this id.",
+    "DELEGATION_TOKEN_OWNER_MISMATCH": "Only its owner and renewers may change a token.",
     "DUPLICATE_BROKER": "Another process has registered this broker id, and its session has not ended.",
     "DUPLICATE_VOTER": "The node is already a voter.",
     "ELECTION_NOT_NEEDED": "The partition already has the leader that the election would give it.",

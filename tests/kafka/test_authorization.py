@@ -95,8 +95,8 @@ def test_operations_that_imply_others(given: str, asked: str, expected: bool) ->
     ) is (given != asked)
 
 
-REFUSED_TO_EVERYBODY = {
-    apis.CREATE_DELEGATION_TOKEN: 61,
+WITHOUT_TOKEN_KEY = {
+    apis.CREATE_DELEGATION_TOKEN: 65,  # The sample names another owner.
     apis.RENEW_DELEGATION_TOKEN: 61,
     apis.EXPIRE_DELEGATION_TOKEN: 61,
 }
@@ -121,8 +121,8 @@ async def test_a_forwarded_request_without_permission_is_refused(server: KafkaSe
     offset = server.service.applied_end_offset
     response = await client.forward("a", api, api.max_version, sample(api.request, api.max_version))
     codes = error_codes(response)
-    if api in REFUSED_TO_EVERYBODY:
-        assert codes == {61}
+    if api in WITHOUT_TOKEN_KEY:
+        assert codes == {WITHOUT_TOKEN_KEY[api]}
         return
     assert codes
     assert codes <= {29, 30, 31}

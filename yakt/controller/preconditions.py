@@ -112,7 +112,9 @@ def _last_change(state: State, quorum: QuorumView | None, command: c.Command) ->
             return f"a credential of user {user}", scram.changed_offset(state, user, mechanism)
         case c.AddAcls() | c.DeleteAcls():
             return "the list of ACLs", state.acls.newest_offset()
-        case c.DeleteToken(id=token_id):
+        case c.CreateToken():
+            return "the new delegation token", None
+        case c.DeleteToken(id=token_id) | c.RenewToken(id=token_id) | c.ExpireToken(id=token_id):
             return f"delegation token {token_id}", state.tokens.changed_offset(token_id)
         case c.AddVoter() | c.RemoveVoter():
             assert quorum is not None

@@ -29,7 +29,7 @@ _CHOSEN_NAME = re.compile(r"^(listener\.name\.[^.]+(?=\.)|config\.providers\..+?
 """The start of a key up to the end of a listener's or a provider's name, which may be any word, such as `passwords`."""
 _RUNS_INTO_SECRET = re.compile(rf"(?>{SECRET_KEY}|\.password)[^.]")
 _PLUG_IN_RUNS_INTO_SECRET = re.compile(rf"{SECRET_WORD}[a-z._-]*[A-Z0-9][^.]*$")
-_NEVER_SHOWN = re.compile(rf"{SECRET_WORD}|\.(pem|certificates|chain|extensions|scope|client\.id)$")
+_NEVER_SHOWN = re.compile(rf"{SECRET_WORD}|\.(pem|certificates|chain|extensions|scope|client\.id|master\.key)$")
 _NEXT_OPTION = re.compile(rf"(?s)({SECRET_WORD}|user_\w+)\s*=.*")
 _UNNAMED = "the property in line "
 

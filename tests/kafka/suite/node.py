@@ -7,6 +7,7 @@ import tomllib
 from pathlib import Path
 
 from yakt.cli import main
+from yakt.ops.setup import delegation_tokens
 from yakt.ops.setup.kafka_properties import LINE_PORT, PEER_PORT
 
 PROPERTIES = Path("controller.properties")
@@ -26,8 +27,9 @@ def run(connection):
         shutil.copytree(formatted, "data")
     for converted_store in Path().glob("*.pem"):
         converted_store.chmod(0o600)
-    for previous in Path().glob("node*.toml"):
+    for previous in (*Path().glob("node*.toml"), *Path().glob("node*.token-key")):
         previous.unlink()
+    delegation_tokens.KEY_DIRECTORY = Path.cwd()  # The key is used where it is written.
     if main(["example-config", "--from-kafka", str(PROPERTIES)]):
         return
     (file,) = Path().glob("node*.toml")

@@ -82,7 +82,7 @@ def check(machine, stores):
 
 CARRIES_OVER = r"""
 super\.users | allow\.everyone.* | ssl\.(key|trust)store\.(?!password).* | ssl\.client\.auth
-| ssl\.endpoint\.identification\.algorithm
+| ssl\.endpoint\.identification\.algorithm | delegation\..*\.key
 """
 ADMITS_NOBODY = r"""
 ssl\.(protocol|allow\..*|secure\.random\..*)
@@ -106,7 +106,7 @@ def test_every_security_property_of_kafka_is_classified(machine, stores):
     for key in (*of_kafka, "super.users", "allow.everyone.if.no.acl.found"):
         is_harmless = re.fullmatch(f"{CARRIES_OVER}|{ADMITS_NOBODY}|{NEVER_NEEDED}", key, re.VERBOSE)
         for prefix in ("", "listener.name.ctrl.") if key.startswith("ssl.") else ("",):
-            assert is_obstacle(prefix + key, "required") == (not is_harmless), key
+            assert is_obstacle(prefix + key, "1" if key.endswith(".ms") else "required") == (not is_harmless), key
             assert is_obstacle(prefix + key, "${env:X}") == (not re.fullmatch(NEVER_NEEDED, key, re.VERBOSE)), key
 
 

@@ -20,8 +20,7 @@ TOKENS = (
         rows=("token",),
         reply=("count", "offset"),
         notes=(
-            "YAKt does not create tokens, because it does not have the brokers' "
-            "delegation.token.secret.key. It keeps the tokens of a log that was migrated from Kafka.",
+            "Clients create and renew tokens through a broker, if the nodes have key_file in [tokens].",
             "An expired token is removed within an hour.",
         ),
     ),

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from yakt.image.access import AccessRules
+from yakt.ops.setup import delegation_tokens
 from yakt.ops.setup.administrator import administrator
 from yakt.ops.setup.combined import format_voters
 from yakt.ops.setup.kafka_server import KafkaServer
@@ -75,8 +76,20 @@ def _prepare(server: KafkaServer, service: NodeService, node_file: Path) -> Iter
     yield _command("sudo systemctl", "daemon-reload")
     yield "   Whatever your umask is, the node's user must be able to read its file, which has no secret:"
     yield _command("sudo chmod a+r", node_file)
+    if server.translation.token_key:
+        yield from _install_token_key(server, service, node_file)
     yield f"   As the user {service.user}, repeat this check until it finds no obstacle on any machine:"
     yield _command("yakt check-config", node_file, "--from-kafka", server.file)
+
+
+def _install_token_key(server: KafkaServer, service: NodeService, node_file: Path) -> Iterator[str]:
+    written = delegation_tokens.written_key_file(node_file)
+    installed = delegation_tokens.installed_key_file(server.translation.node_id)
+    yield "   Install the key of the delegation tokens, which no backup has. For another place, change key_file too:"
+    if written.absolute() == installed:
+        yield _command("sudo chown", service.user, installed)
+    else:
+        yield _command("sudo install -D -m 600 -o", service.user, written, installed)
 
 
 def _disable_kafka() -> Iterator[str]:
