@@ -11,15 +11,12 @@ new leader has little left to do. A request waits for that rest, and is never an
 import hashlib
 import hmac
 
-import trio
-
 from yakt import budget
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.image.token_table import TokenTable
 from yakt.node.interface import ControllerService
 
 PIECE_TOKENS = 200
-UPDATE_INTERVAL_S = 10.0
 
 
 class TokenIndex:
@@ -49,16 +46,10 @@ class TokenIndex:
             await service.read_barrier()
         except RefusedError:
             raise NotLeaderError(service.leader_id) from None
-        await self._update(budget.BULK)
+        await self.update(budget.BULK)
 
-    async def run(self) -> None:
-        """Keep the index nearly up to date, until cancelled."""
-        while True:
-            await self._update(budget.BACKGROUND)
-            await trio.sleep(UPDATE_INTERVAL_S)
-
-    async def _update(self, work: budget.Work) -> None:
-        """Several tasks may do this at once, and the image may change or be replaced between two pieces."""
+    async def update(self, work: budget.Work) -> None:
+        """Catch up with the image, which may change or be replaced meanwhile. Several tasks may do this at once."""
         while self._current_table().differing:
             await budget.wait(work)
             self._update_piece()
