@@ -153,10 +153,13 @@ async def measure(directory: Path, is_restart: bool) -> None:
         if hasattr(history, "save_index"):
             await history.save_index()
 
+    async def ready(results: list[Any]) -> list[Any]:
+        return results
+
     async def ask_at(command: Any, offset: int) -> None:
         request = Request(command, options=Options(at_offset=offset))
         if hasattr(log_queries, "answers_at"):
-            await log_queries.answers_at(history, [request], *viewer, lambda at, _: [answer(at, command)])
+            await log_queries.answers_at(history, [request], *viewer, lambda at, _: ready([answer(at, command)]))
         else:
             async with history.state_at(offset) as image:
                 answer(image, command)

@@ -127,6 +127,8 @@ async def test_answers_are_those_of_plain_replay(
     random, compared = Random(seed), 0
     monkeypatch.setattr(pieces, "PIECE_RECORDS", random.choice((2, 5, 250)))
     monkeypatch.setattr(index, "READ_BYTES", random.choice((1, 1000, 65536)))
+    monkeypatch.setattr("yakt.past.summaries.LOG_RECORDS", 7)
+    monkeypatch.setattr("yakt.past.summaries.SNAPSHOT_BYTES", 300)
     cluster = Cluster(size=1, trio_clock=True, limits=LogLimits(segment_bytes=4096, retention_bytes=9000))
     [node] = cluster.up()
     earlier = b""

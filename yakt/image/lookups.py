@@ -40,11 +40,10 @@ def find_topic(state: State, name: str) -> TopicRow:
 
 
 def _similar_topics(state: State, name: str) -> list[str]:
-    names = state.topics.all_keys()
-    if len(names) > SUGGESTION_TOPICS_MAX or state.suggestions_left <= 0:
+    if state.suggestions_left <= 0 or len(state.topics) > SUGGESTION_TOPICS_MAX:
         return []
     state.suggestions_left -= 1
-    return errors.nearest(name, names)
+    return errors.nearest(name, state.topics.all_keys())
 
 
 def find_partition(state: State, topic: str, number: int) -> PartitionRow:

@@ -13,6 +13,7 @@ class ScramTable(Table[tuple[str, int], ScramRow]):
 
     def __init__(self, journal: Journal, hash_of: RowHash) -> None:
         super().__init__("scram", journal, hash_of=hash_of, watched=True)
+        self._order = []  # To sort all keys for the first list would stop the node.
         self.changes = 0
         self._identities: dict[tuple[str, int], object] = {}
 

@@ -20,9 +20,10 @@ from yakt.image.access import UNRESTRICTED, AccessRules, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Result
 from yakt.metadata.properties import Way
-from yakt.metadata.queries import FetchChanges, ShowHealth
+from yakt.metadata.queries import FetchChanges, ListAcls, ShowHealth
 from yakt.metadata.request import Confirmation, Options, Origin, Request
 from yakt.node import admin
+from yakt.node.acl_scans import is_scan
 from yakt.node.errors import failed_to_answer
 from yakt.node.interface import Submission
 from yakt.node.log_view import LogView
@@ -177,10 +178,13 @@ class Submissions:
         else:
             group.finish(self.answers(self._present.image, group.requests))
 
-    @staticmethod
-    def must_wait(requests: Sequence[Request]) -> bool:
+    def must_wait(self, requests: Sequence[Request]) -> bool:
         """Whether confirmed queries must wait because the first is a long list and the bulk time slice is used up.
-        Hundreds of such lists can be confirmed at once, for example after an election."""
+        Hundreds of such lists can be confirmed at once, as after an election. A scan of the ACLs always waits.
+        """
+        for request in requests:
+            if type(request.command) is ListAcls and is_scan(self._present.image, request):
+                return True
         first = requests[0]
         is_list = first.expected_rows >= LIST_ROWS_MIN and type(first.command) is not FetchChanges
         return is_list and not budget.has_time(budget.BULK)

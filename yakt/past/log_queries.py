@@ -3,7 +3,7 @@ memory."""
 
 import re
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing
 
 from msgspec.structs import replace
@@ -17,9 +17,20 @@ from yakt.image.tables import Change
 from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.entities import CLUSTER, Entity, TopicPartition
-from yakt.metadata.queries import Blame, Compare, FetchChanges, GetConfigs, ListPartitions, ReadHistory, ShowTopic
+from yakt.metadata.queries import (
+    Blame,
+    Compare,
+    FetchChanges,
+    GetConfigs,
+    ListAcls,
+    ListPartitions,
+    ListQuotas,
+    ListScramCredentials,
+    ReadHistory,
+    ShowTopic,
+)
 from yakt.metadata.request import Options, Request
-from yakt.metadata.rows import TOPIC_CONFIG
+from yakt.metadata.rows import TOPIC_CONFIG, quota_entity
 from yakt.past.history import History
 from yakt.past.log_rows import who
 from yakt.past.pieces import PIECE_RECORDS
@@ -57,16 +68,18 @@ async def answers_at(
     history: History,
     requests: Sequence[Request],
     viewer: Viewer,
-    answers: Callable[[MetadataImage, Sequence[Request]], list[Result]],
+    answers: Callable[[MetadataImage, Sequence[Request]], Awaitable[list[Result]]],
 ) -> list[Result]:
-    """The results of queries with the same `at=`. `answers` makes them from an image. Raises RefusedError."""
+    """The results of queries with the same `at=`. `answers` makes them from an image, which may change
+    once it awaits something. Raises RefusedError.
+    """
     first = requests[0]
     at = history.offset_of(first.options.at_offset, "at")
     if isinstance(first.command, FetchChanges):
         return [await fetch(history, first.command, at, viewer)]
     requests = [replace(one, command=(await by_name(history, one.command, viewer, at))[0]) for one in requests]
     async with history.state_at(at, _selection_for(requests)) as image:
-        return answers(image, requests)
+        return await answers(image, requests)
 
 
 def _selection_for(requests: Sequence[Request]) -> Selection | None:
@@ -78,6 +91,12 @@ def _selection_for(requests: Sequence[Request]) -> Selection | None:
                 keys.append((TOPIC_CONFIG, name))
             case GetConfigs(entity=entity) if entity.kind in ("topic", "group", "client-metrics"):
                 keys.append(config_resource(entity))
+            case ListAcls(filter=wanted) if wanted.principal is not None:
+                keys.append(("principal", wanted.principal))
+            case ListScramCredentials(user=str(user)):
+                keys.append(("scram", user))
+            case ListQuotas(entity=parts) if parts:
+                keys += quota_entity(parts)
             case _:
                 return None
     return Selection(keys)

@@ -49,6 +49,9 @@ class Piece(msgspec.Struct, array_like=True, gc=False):
     """The last record with an origin that is before the piece in its batch: its number there, and its position."""
     file_position: int = 0
 
+    def all_digests(self) -> tuple[int, ...]:
+        return _unpacked(self.digests)
+
     def has_any(self, digests: set[int]) -> bool:
         """Whether the piece may have a record with one of these keys."""
         return not digests.isdisjoint(_unpacked(self.digests))

@@ -58,15 +58,14 @@ class SelectedReader:
         if snapshot_id is not None:
             loader = SnapshotLoader(snapshot_id.offset, snapshot_id.epoch, lenient=self.is_lenient)
             position, body = -1, b""
-            async with aclosing(self.index.snapshot_pieces(snapshot_id)) as pieces:
+            async with aclosing(self.index.snapshot_pieces(snapshot_id, selection.digests)) as pieces:
                 async for piece in pieces:
-                    if piece.has_any(selection.digests):
-                        if piece.file_position != position:
-                            position = piece.file_position
-                            body = self.index.snapshot_batch(snapshot_id, position).body
-                        records = decode_piece(body, piece.start, piece.end, piece.position, lenient=self.is_lenient)[0]
-                        loader.add([record for record in records if selection.needs(record)])
-                        await budget.wait(budget.BULK)
+                    if piece.file_position != position:
+                        position = piece.file_position
+                        body = self.index.snapshot_batch(snapshot_id, position).body
+                    records = decode_piece(body, piece.start, piece.end, piece.position, lenient=self.is_lenient)[0]
+                    loader.add([record for record in records if selection.needs(record)])
+                    await budget.wait(budget.BULK)
             image = loader.finish()
         image.recent_changes.recording = False
         image.is_partial = True
@@ -79,21 +78,20 @@ class SelectedReader:
         """
         held: list[Step] = []
         batch_offset = -1
-        async with aclosing(self.index.log_pieces(image.end_offset, end_offset)) as pieces:
+        async with aclosing(self.index.log_pieces_with(selection.digests, image.end_offset, end_offset)) as pieces:
             async for piece in pieces:
-                if piece.has_any(selection.digests):
-                    for batch, at, records in self._records(piece, image.end_offset, end_offset):
-                        if batch.base_offset != batch_offset:
-                            for step in held:
-                                yield step
-                            held, batch_offset = [], batch.base_offset
-                            image.operation_offset = image.batch_offset = batch_offset
-                        origins = piece.origins(batch)
-                        wanted = [one if selection.needs(one) else _stand_in(one) for one in records]
-                        time_ms = timestamp_ms(batch.body)
-                        if changes := image.replay(at, batch.leader_epoch, time_ms, wanted, goes_on=True):
-                            held.append(Step(at, time_ms, changes, list(map(origins.next, records)), False))
-                        await budget.wait(budget.BULK)
+                for batch, at, records in self._records(piece, image.end_offset, end_offset):
+                    if batch.base_offset != batch_offset:
+                        for step in held:
+                            yield step
+                        held, batch_offset = [], batch.base_offset
+                        image.operation_offset = image.batch_offset = batch_offset
+                    origins = piece.origins(batch)
+                    wanted = [one if selection.needs(one) else _stand_in(one) for one in records]
+                    time_ms = timestamp_ms(batch.body)
+                    if changes := image.replay(at, batch.leader_epoch, time_ms, wanted, goes_on=True):
+                        held.append(Step(at, time_ms, changes, list(map(origins.next, records)), False))
+                    await budget.wait(budget.BULK)
         image.skip(end_offset, image.epoch)
         for step in held:
             yield step

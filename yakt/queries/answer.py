@@ -20,7 +20,7 @@ from yakt.metadata.queries import Query
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, TopicRow
 from yakt.queries import changes, lookups, security
 from yakt.queries.min_isr import count_below_min_isr
-from yakt.queries.pages import keys_after, number_key, one_row, page, with_offset
+from yakt.queries.pages import keys_after, names_starting_with, number_key, one_row, page, with_offset
 from yakt.queries.partition_list import list_partitions, names_of
 from yakt.queries.throttles import throttles_of
 
@@ -128,6 +128,8 @@ def _topics(image: MetadataImage, query: q.ListTopics, viewer: Viewer, min_isr: 
         return page(image, "topic", rows, query.limit, describe_topic, lambda row: row.name, full=query.full)
     known = names_of(image, {*counts.leaderless, *counts.under_replicated, *counts.deleted}) if query.problems else None
     keys = image.topics.sorted_keys() if known is None else known
+    keys = names_starting_with(keys, re.split(r"[*?\[]", query.match or "")[:1])
+    keys = names_starting_with(keys, viewer.topic_prefixes())
     names = (name for name in keys_after(keys, query.after) if matches(name))
     found = (row for row in map(image.topics.get, names) if row is not None and is_wanted(row))
     return page(image, "topic", found, query.limit, describe_topic, lambda row: row.name, full=query.full)

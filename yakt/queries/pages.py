@@ -1,8 +1,9 @@
 """Answers with a page of a list: a limited number of rows, and the key after which the next page starts."""
 
 import re
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator
+from operator import itemgetter
 from typing import Any, TypeVar
 
 from yakt.ids import format_uuid
@@ -57,6 +58,19 @@ def keys_after(keys: list[T], after: T | None) -> Iterator[T]:
     """The sorted keys that come after `after`, or all of them."""
     start = 0 if after is None else bisect_right(keys, after)  # type: ignore[call-overload]
     return (keys[position] for position in range(start, len(keys)))
+
+
+def names_starting_with(names: list[str], prefixes: list[str]) -> list[str]:
+    """Those of the sorted names that have one of the prefixes. The result may be the same list."""
+    if "" in prefixes:
+        return names
+    found: list[str] = []
+    end = 0
+    for prefix in sorted(prefixes):
+        start = bisect_left(names, prefix, end)
+        end = bisect_right(names, prefix, start, key=itemgetter(slice(len(prefix))))
+        found += names[start:end]
+    return found
 
 
 def number_key(text: str | None) -> int | None:

@@ -15,7 +15,7 @@ from yakt.image.min_isr import Minimums
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ListPartitions
 from yakt.metadata.rows import PartitionRow
-from yakt.queries.pages import page, partition_key
+from yakt.queries.pages import names_starting_with, page, partition_key
 
 Index: TypeAlias = Mapping[Uuid, Iterable[int]]
 """By topic, the numbers of the partitions that may pass one filter."""
@@ -38,6 +38,8 @@ def list_partitions(image: MetadataImage, query: ListPartitions, viewer: Viewer,
 
     indexes = _indexes(image, query, minimums)
     names = _topics_in(image, indexes) if query.topic is None else [query.topic]
+    if query.topic is None:
+        names = names_starting_with(names, viewer.topic_prefixes())
     seen = filter(viewer.sees_topic, names[bisect_left(names, after[0]) :])
     rows = (row for name in seen for row in _rows_of(image, name, indexes, after[1] + 1 if name == after[0] else 0))
     wanted = filter(is_wanted, rows)

@@ -1,17 +1,31 @@
 """Replays ACLs, SCRAM credentials and delegation tokens."""
 
 from yakt.errors import ReplayError
-from yakt.image.replay.function import put_record, remove
+from yakt.image.replay.function import Run, put_record, remove, untagged
+from yakt.image.row_records import hash_record, hash_value
 from yakt.image.state import State
+from yakt.image.tables import Change
 from yakt.metadata import records as r
 from yakt.metadata.acls import acl_of
+from yakt.metadata.rows import RecordRow
 
 
-def acl(state: State, record: r.AccessControlEntryRecord, offset: int) -> None:
-    if state.acls.get(record.id) is not None:
-        raise ReplayError("an ACL is added with the id of an existing one")
-    put_record(state.acls, record.id, record, offset)
-    state.acl_ids.put(acl_of(record), record.id, offset)
+def acls(state: State, run: Run) -> None:
+    rows, ids = state.acls, state.acl_ids
+    row_table, id_table = rows.base, ids.base
+    unreported_ids = ids.unreported_items()
+    for record, offset, value in run:
+        if rows.get(record.id) is not None:
+            raise ReplayError("an ACL is added with the id of an existing one")
+        row = RecordRow(untagged(record), offset)
+        hashed = hash_record(row.record) if value is None else hash_value(value)
+        rows.apply((Change(offset, row_table, record.id, row, None, None, hashed),))
+
+        acl = acl_of(record)
+        if unreported_ids is None:
+            ids.apply((Change(offset, id_table, acl, record.id, ids.get(acl)),))
+        else:
+            unreported_ids[acl] = record.id
 
 
 def remove_acl(state: State, record: r.RemoveAccessControlEntryRecord, offset: int) -> None:

@@ -40,9 +40,8 @@ class AccessSurvey:
 
     def work_out(self) -> Iterator[None]:
         """Yields after each piece of work."""
-        for count, key in enumerate(self._state.acls.all_keys(), 1):
-            if (row := self._state.acls.get(key)) is not None:
-                self._note(row.record)
+        for count, (_, row) in enumerate(self._state.acls.each(), 1):
+            self._note(row.record)
             if count % PIECE == 0:
                 yield
         for count, prefix in enumerate(self._owned, 1):
