@@ -98,6 +98,8 @@ def yakt_quorum(
     for_crowds: bool = False,
     detects_crashes: bool = False,
     demotes: bool = False,
+    nodes: Sequence[int] = NODES,
+    more: str = "",
 ) -> Iterator[Quorum]:
     """Nodes with the default settings. `for_crowds` adds HTTP and, with certificates, requires authentication."""
     ports = free_ports(12)
@@ -106,9 +108,9 @@ def yakt_quorum(
         name: ",".join(f"127.0.0.1:{port}" for port in some)
         for name, some in (("lines", line_ports), ("http", http_ports))
     }
-    voters = ", ".join(f'{{ id = {node}, address = "127.0.0.1:{peer_ports[node - 1]}" }}' for node in NODES)
+    voters = ", ".join(f'{{ id = {node}, address = "127.0.0.1:{peer_ports[node - 1]}" }}' for node in nodes)
     commands = []
-    for node in NODES:
+    for node in nodes:
         text = (
             f'cluster = {{ id = "{CLUSTER_ID}", voters = [{voters}] }}\n'
             f'node = {{ id = {node}, data = "{directory}/node{node}" }}\n'
@@ -129,19 +131,26 @@ def yakt_quorum(
             text += f'access = {{ required = true, super_users = ["User:CN={USER}", "User:crowd"] }}\n'
             options["user"] = str(certificates / USER)
         path = directory / f"node{node}.toml"
-        path.write_text(text, encoding="utf-8")
+        path.write_text(text + more, encoding="utf-8")
         commands.append(run_release(sources, "serve", str(path)))
     with _started(commands, kafka_ports, directory, certificates, **options) as quorum:
         yield quorum
 
 
 @contextmanager
-def kafka_quorum(directory: Path, certificates: Path | None, heap: str) -> Iterator[Quorum]:
+def kafka_quorum(
+    directory: Path,
+    certificates: Path | None,
+    heap: str,
+    *,
+    nodes: Sequence[int] = NODES,
+    more: Mapping[str, str] | None = None,
+) -> Iterator[Quorum]:
     """Kafka's controllers, with the same features as a new cluster of YAKt. Raises ConfigError without Java."""
     release, ports = find_release(KAFKA, print), free_ports(3)
     commands = []
     with running_tools(release) as tools:
-        for node in NODES:
+        for node in nodes:
             properties = {"controller.quorum.append.linger.ms": str(LINGER_MS), "socket.listen.backlog.size": "4096"}
             if certificates is not None:
                 own, keystore = certificates / f"node{node}", directory / f"keystore{node}.pem"
@@ -154,9 +163,9 @@ def kafka_quorum(directory: Path, certificates: Path | None, heap: str) -> Itera
                     "ssl.truststore.location": str(certificates / "ca.pem"),
                 }
             controller = UntunedController(
-                id=node, port=ports[node - 1], voters=[f"{one}@127.0.0.1:{ports[one - 1]}" for one in NODES],
+                id=node, port=ports[node - 1], voters=[f"{one}@127.0.0.1:{ports[one - 1]}" for one in nodes],
                 data=directory / f"node{node}", release=release, log_path=directory / f"node{node}.log",
-                report=print, heap=heap, more=properties,
+                report=print, heap=heap, more={**properties, **(more or {})},
             )  # fmt: skip
             controller.format(tools, CLUSTER_ID, *AT_3_9)
             commands.append(list(controller.command()))
