@@ -57,14 +57,14 @@ def used_s(controller: Controller) -> float:
     return controller.cpu_s() - controller.compiler_s()
 
 
-def create_tenants(systems: dict[str, Controller], step: int) -> dict[str, list[float]]:
+def create_tenants(systems: dict[str, Controller], step: int, batch: int) -> dict[str, list[float]]:
     """Returns the CPU seconds of each turn."""
     turns = {name: [] for name in systems}
     for first in range(0, STEPS * step, step):
         for name, controller in systems.items():
             if name != "small" or first == 0:
                 before_s = used_s(controller)
-                load.create(controller, range(first, first + step))
+                load.create(controller, range(first, first + step), batch)
                 turns[name].append(used_s(controller) - before_s)
     return turns
 
@@ -112,12 +112,12 @@ def print_row(title: str, figures: dict[str, float], **limits: float) -> None:
     print(f"{title:36}{''.join(f'{cell:>9}' for cell in cells)}{''.join(missed)}", flush=True)
 
 
-def measure(systems: dict[str, Controller], step: int, rounds: int) -> None:
+def measure(systems: dict[str, Controller], step: int, rounds: int, batch: int) -> None:
     large = systems["large"]
     headings = (step, STEPS * step, "Kafka", "before", "growth", "/ Kafka", "/ before", "pause")
     print(f"{'CPU ms, by the number of tenants':36}{''.join(f'{heading:>9}' for heading in headings)}")
 
-    turns = create_tenants(systems, step)
+    turns = create_tenants(systems, step, batch)
     del turns["small"]
     print_row("create all tenants, s", {name: sum(turns[name]) for name in turns}, kafka=CREATION_TO_KAFKA_MAX)
     print_row("  the second half of them, s", {name: sum(turns[name][STEPS // 2 :]) for name in turns})
@@ -143,6 +143,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--tenants", type=int, default=10_000, help="in the large cluster (default: 10000)")
     parser.add_argument("--rounds", type=int, default=3, help="(default: 3)")
+    parser.add_argument("--batch", type=int, default=1, help="tenants that one request creates (default: 1)")
     parser.add_argument("--before", metavar="COMMIT", help="also create the tenants with this commit, for its memory")
     parser.add_argument("--no-kafka", action="store_true", help=f"leave out Kafka {KAFKA}")
     parser.add_argument("--directory", help="where the data goes (default: the temporary directory)")
@@ -150,7 +151,7 @@ def main() -> None:
     began = time.monotonic()
     with ExitStack() as stack:
         systems = start(arguments, stack)
-        measure(systems, max(1, arguments.tenants // STEPS), arguments.rounds)
+        measure(systems, max(1, arguments.tenants // STEPS), arguments.rounds, arguments.batch)
         if kafka := systems.get("kafka"):
             print(f"Compiling was {kafka.compiler_s() / kafka.cpu_s():.0%} of Kafka's CPU time, and is not counted.")
     took_s = time.monotonic() - began

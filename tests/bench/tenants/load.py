@@ -3,6 +3,8 @@
 import itertools
 from collections.abc import Callable
 
+from msgspec.structs import replace
+
 from tests.bench.tenants.controller import BROKERS, Controller
 from yakt.kafka import apis
 from yakt.kafka.messages import configs, security, topics
@@ -50,14 +52,22 @@ def _acls(tenant):
     return security.CreateAclsRequest(tuple(creations))
 
 
-def create(controller: Controller, numbers: range) -> None:
-    """Four requests for each tenant."""
-    for start in range(0, len(numbers), len(BROKERS)):
-        tenants = list(map(name_of, numbers[start : start + len(BROKERS)]))
-        controller.forward(apis.ALTER_USER_SCRAM_CREDENTIALS, list(map(_password, tenants)))
-        controller.forward(apis.ALTER_CLIENT_QUOTAS, list(map(_quota, tenants)))
-        controller.forward(apis.CREATE_TOPICS, list(map(_topics, tenants)))
-        controller.forward(apis.CREATE_ACLS, list(map(_acls, tenants)))
+def create(controller: Controller, numbers: range, batch: int) -> None:
+    """Four requests for each `batch` tenants."""
+    batches = [list(map(name_of, numbers[start : start + batch])) for start in range(0, len(numbers), batch)]
+    for start in range(0, len(batches), len(BROKERS)):
+        for api, request_of, field in (
+            (apis.ALTER_USER_SCRAM_CREDENTIALS, _password, "upsertions"),
+            (apis.ALTER_CLIENT_QUOTAS, _quota, "entries"),
+            (apis.CREATE_TOPICS, _topics, "topics"),
+            (apis.CREATE_ACLS, _acls, "creations"),
+        ):
+            together = batches[start : start + len(BROKERS)]
+            controller.forward(api, [_joined(list(map(request_of, tenants)), field) for tenants in together])
+
+
+def _joined(requests, field):
+    return replace(requests[0], **{field: tuple(item for request in requests for item in getattr(request, field))})
 
 
 def _add_and_delete_acl(controller, tenant):
