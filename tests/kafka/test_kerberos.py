@@ -1,5 +1,6 @@
 """Logins with the tickets of a real KDC."""
 
+import fcntl
 import os
 import shutil
 import threading
@@ -10,7 +11,7 @@ import pytest
 import trio
 import trio.testing
 
-from tests.kafka.harness import running_server
+from tests.kafka.harness import running_follower, running_server
 from tests.kafka.logins import give, is_closed, is_served
 from tests.logs import capture_logs
 from tests.node.cluster import parse
@@ -135,6 +136,30 @@ async def test_a_login_does_not_depend_on_a_password_of_the_same_name(server):
         assert await creator_of(server, topic) == "User:alice"
 
 
+async def test_a_login_needs_neither_a_leader_nor_the_kdc(server, kdc):
+    context = initiator(flag="integrity")
+    token = context.step()
+    requests = kdc.log().count("_REQ")
+    async with running_follower() as follower:
+        follower.has_sasl = True
+        follower.kerberos = server.kerberos
+        client = await follower.connect()
+        await begin(client, token)
+        assert not (await give(client, context.wrap(NO_LAYER, False).message)).error_code
+    assert kdc.log().count("_REQ") == requests
+
+
+async def test_a_broker_with_kerberos_keeps_no_old_password_alive(server):
+    await server.service.submit(parse("SCRAM SET alice password=old"))
+    heartbeat = apis.BROKER_HEARTBEAT.request.cls(broker_id=1, broker_epoch=server.service.image.brokers.get(1).epoch)
+    await (await logged_in(server)).ask(apis.BROKER_HEARTBEAT, 0, heartbeat)
+    other = await server.connect()
+    await begin(other, b"\0alice\0old", "PLAIN")
+    await other.forward("carol", *creation("t"))
+    await server.service.submit(parse("SCRAM SET alice password=new"))
+    assert await is_closed(other)
+
+
 async def test_a_second_login_cannot_change_the_user(server):
     assert (await log_in(await logged_in(server, initiator("bob")), initiator())).error_code == REFUSAL.error_code
 
@@ -242,3 +267,19 @@ async def test_a_hung_keytab_holds_few_threads_and_stops_nothing_else(server, mo
             assert await creator_of(server, "t") == "User:alice"
             waiting.cancel_scope.cancel()
     await logged_in(server)
+
+
+async def test_a_hung_replay_cache_or_krb5_conf_does_not_stop_the_node(server, monkeypatch):
+    client = await logged_in(server)
+    halfway = await server.connect()
+    await receive_offer(halfway, initiator())
+    token = initiator().step()
+    monkeypatch.setattr(kerberos, "TIMEOUT_S", 0.2)
+    with await trio.to_thread.run_sync(open, f"krb5_{os.geteuid()}.rcache2", "ab") as cache:
+        fcntl.lockf(cache, fcntl.LOCK_EX)
+        await expect_no_answer(server, token, "has not answered")
+        with hung_keytab(), monkeypatch.context() as briefly:
+            briefly.setenv("KRB5_CONFIG", str(KEYTAB))
+            await expect_no_answer(server, token, "has not answered")
+            await halfway.stream.aclose()
+            assert await is_served(client)

@@ -17,6 +17,7 @@ from yakt.net.kerberos_rules import check_kerberos_rules, user_of
         ("RULE:[1:$1](a)s/a/x/,DEFAULT", "anna@HOME", "anna"),
         ("RULE:[1:$1]s/a/x/", "anna@HOME", "xnna"),
         ("RULE:[1:$1]s/(a)/$1$1/g/U", "anna@HOME", "AANNAA"),
+        ("RULE:[1:$1]s/.*?/x/g", "ab@HOME", "xaxbx"),
         ("RULE:[1:$1@$0],DEFAULT", "a@HOME", ""),
         ("RULE:[2:$1/$2],DEFAULT", "a/b@HOME", ""),
         ("RULE:[1:$1]s/.*//,DEFAULT", "a@HOME", ""),

@@ -1,10 +1,12 @@
 """Kerberos settings carry over, and whatever would make logins fail is found before the start."""
 
+import base64
 import os
 import re
 import shutil
 import subprocess
 import sys
+import urllib.request
 from pathlib import Path
 
 import pytest
@@ -23,6 +25,8 @@ from yakt.kafka.messages.connections import SaslHandshakeRequest
 from yakt.lab.dev.own_command import yakt_command
 from yakt.metadata import records as r
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS
+from yakt.metadata.commands import SetScramCredential
+from yakt.metadata.scram import derive_credential
 from yakt.net import kerberos
 from yakt.server import node
 from yakt.storage import format as fmt
@@ -40,7 +44,7 @@ super.users=User:kafka;User:ops
 
 
 def password_of(user):
-    return r.UserScramCredentialRecord(user, 1, b"salt", bytes(32), bytes(32), 4096)
+    return derive_credential(SetScramCredential(user, 1, "pw", 4096), b"salt")
 
 
 def log(*records):
@@ -151,6 +155,10 @@ def test_somebody_must_be_able_to_save_the_backup(machine, translate):
     machine.check(0)
 
 
+def test_the_unit_does_not_hide_the_keytab(translate):
+    assert "ProtectHome=read-only" in translate(PROPERTIES.replace('"keys"', '"/home/kafka/keys"'))
+
+
 def test_settings_from_elsewhere_are_obstacles(machine, translate, monkeypatch):
     translate()
     log(password_of("ops"), r.ConfigRecord(4, "1", f"listener.name.ctrl.{RULES}", "RULE:[2:x]"))
@@ -161,8 +169,11 @@ def test_settings_from_elsewhere_are_obstacles(machine, translate, monkeypatch):
 
 
 @pytest.mark.processes
-def test_a_node_keeps_its_replay_cache_where_the_unit_can_write(translate, tmp_path):
+def test_a_node_takes_tickets_and_the_administrators_password_in_the_units_environment(translate, tmp_path):
     translate()
+    [port] = free_ports(1)
+    edit("# [http]", f'[http]\nlisten = "127.0.0.1:{port}"')
+    login = {"Authorization": b"Basic " + base64.b64encode(b"ops:pw")}
     Path("machine").mkdir()
     environment = {**os.environ, "YAKT_MACHINE_DIR": str(tmp_path / "machine"), "TMPDIR": "none"}
     environment["KRB5_CONFIG"] = os.devnull
@@ -171,6 +182,10 @@ def test_a_node_keeps_its_replay_cache_where_the_unit_can_write(translate, tmp_p
         try:
             assert any(b" serving: " in line for line in process.stderr)
             trio.run(present_ticket, load_config(FILE).kafka.listen)
+            with urllib.request.urlopen(
+                urllib.request.Request(f"http://127.0.0.1:{port}/metrics", None, login)
+            ) as page:
+                assert b"yakt_" in page.read()
         finally:
             process.kill()
     assert list(Path("machine").glob("*.rcache2"))
