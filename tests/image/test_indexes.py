@@ -135,6 +135,7 @@ def test_indexes_agree_with_a_scan_through_commits_snapshots_and_failovers(seed)
                 cluster.image, cluster.follower = cluster.follower, cluster.image
                 cluster.lead()
             case "snapshot":
+                assert cluster.reload().hash == cluster.image.hash
                 cluster.image, cluster.follower = cluster.reload(), cluster.reload()
                 cluster.lead()
             case "pin":

@@ -16,6 +16,8 @@ class KeyIndex(dict[V, list[Any]]):
         keys = self.get(value)
         if keys is None:
             self[value] = [key]
+        elif keys[-1] < key:  # A snapshot has its keys in order.
+            keys.append(key)
         else:
             insort(keys, key)
 

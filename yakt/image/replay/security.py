@@ -1,6 +1,7 @@
 """Replays ACLs, SCRAM credentials and delegation tokens."""
 
 from yakt.errors import ReplayError
+from yakt.image.acl_table import AclTable
 from yakt.image.replay.function import Run, put_record, remove, untagged
 from yakt.image.row_records import hash_record, hash_value
 from yakt.image.state import State
@@ -13,18 +14,20 @@ from yakt.metadata.rows import RecordRow
 def acls(state: State, run: Run) -> None:
     rows, ids = state.acls, state.acl_ids
     row_table, id_table = rows.base, ids.base
-    unreported_ids = ids.unreported_items()
+    assert isinstance(row_table, AclTable)
+    unreported_ids = None if rows.unreported_items() is None else ids.unreported_items()
     for record, offset, value in run:
         if rows.get(record.id) is not None:
             raise ReplayError("an ACL is added with the id of an existing one")
         row = RecordRow(untagged(record), offset)
         hashed = hash_record(row.record) if value is None else hash_value(value)
-        rows.apply((Change(offset, row_table, record.id, row, None, None, hashed),))
 
         acl = acl_of(record)
         if unreported_ids is None:
+            rows.apply((Change(offset, row_table, record.id, row, None, None, hashed),))
             ids.apply((Change(offset, id_table, acl, record.id, ids.get(acl)),))
         else:
+            row_table.add_unreported(row, hashed)
             unreported_ids[acl] = record.id
 
 
