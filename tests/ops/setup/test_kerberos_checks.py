@@ -146,9 +146,10 @@ def test_an_acl_is_enough_and_a_node_with_a_new_disk_may_fetch_it(machine, trans
     machine.run(f"check-config {FILE}", 0)
 
 
-def test_somebody_must_be_able_to_save_the_backup(machine, translate):
+@pytest.mark.parametrize("more", ["", "allow.everyone.if.no.acl.found=true\n"])
+def test_somebody_must_be_able_to_save_the_backup(machine, translate, more):
     log(password_of("tenant"))
-    told = translate()
+    told = translate(more)
     user = re.search(r"nobody could save the backup.*--entity-name (\w+)", machine.check(5))[1]
     assert f"YAKT_USER={user}" in told
     log(password_of("tenant"), password_of(user))

@@ -6,6 +6,8 @@ needs a SCRAM credential. That opens no way in at a Kafka listener whose only me
 
 import shlex
 
+from msgspec.structs import replace
+
 from yakt.image.access import AccessRules
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import scram_credentials
@@ -18,7 +20,11 @@ _LINE_HOST = "127.0.0.1"
 def administrator(rules: AccessRules, image: MetadataImage) -> str:
     """A user who has a password and may save a backup, or else the user who should get a password."""
     super_users = sorted(name.removeprefix("User:") for name in rules.super_users if name.startswith("User:"))
-    for user in (*super_users, "admin", *sorted(row.record.name for row in image.scram.rows())):
+    # Where no ACL is needed, any application could save a backup, but the operator need not know its password.
+    only_by_acl = replace(rules, allow_without_acl=False)
+    users = sorted({row.record.name for row in image.scram.rows()})
+    appointed = [user for user in users if _may_save_backup(user, only_by_acl, image)]
+    for user in (*super_users, "admin", *appointed):
         if scram_credentials(image, user) and _may_save_backup(user, rules, image):
             return user
     return next((user for user in super_users if user != "ANONYMOUS" and "=" not in user), "admin")
