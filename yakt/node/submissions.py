@@ -20,10 +20,9 @@ from yakt.image.access import UNRESTRICTED, AccessRules, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Result
 from yakt.metadata.properties import Way
-from yakt.metadata.queries import FetchChanges, ListAcls, ShowHealth
+from yakt.metadata.queries import FetchChanges, ShowHealth
 from yakt.metadata.request import Confirmation, Options, Origin, Request
 from yakt.node import admin
-from yakt.node.acl_scans import is_scan
 from yakt.node.errors import failed_to_answer
 from yakt.node.interface import Submission
 from yakt.node.log_view import LogView
@@ -38,6 +37,7 @@ from yakt.node.replica.request_groups import (
     next_group,
 )
 from yakt.queries.answer import answer
+from yakt.queries.scans import MAY_SCAN, is_scan
 
 Deliver: TypeAlias = Callable[[Sequence[Result]], None]
 LIST_ROWS_MIN = 100
@@ -180,14 +180,20 @@ class Submissions:
 
     def must_wait(self, requests: Sequence[Request]) -> bool:
         """Whether confirmed queries must wait because the first is a long list and the bulk time slice is used up.
-        Hundreds of such lists can be confirmed at once, as after an election. A scan of the ACLs always waits.
+        Hundreds of such lists can be confirmed at once, as after an election. A scan always waits.
         """
-        for request in requests:
-            if type(request.command) is ListAcls and is_scan(self._present.image, request):
-                return True
+        if self.has_scan(self._present.image, requests):
+            return True
         first = requests[0]
         is_list = first.expected_rows >= LIST_ROWS_MIN and type(first.command) is not FetchChanges
         return is_list and not budget.has_time(budget.BULK)
+
+    def has_scan(self, image: MetadataImage, requests: Sequence[Request]) -> bool:
+        """Whether any of these queries must be answered in pieces."""
+        for request in requests:
+            if type(request.command) in MAY_SCAN and is_scan(image, request.command, self.viewer(request.origin)):
+                return True
+        return False
 
     def answers(self, image: MetadataImage, requests: Sequence[Request]) -> list[Result]:
         """The answers to queries from this image, with a refusal for each that cannot be answered."""

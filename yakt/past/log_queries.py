@@ -30,7 +30,7 @@ from yakt.metadata.queries import (
     ShowTopic,
 )
 from yakt.metadata.request import Options, Request
-from yakt.metadata.rows import TOPIC_CONFIG, quota_entity
+from yakt.metadata.rows import DEFAULT_ENTITY, TOPIC_CONFIG
 from yakt.past.history import History
 from yakt.past.log_rows import who
 from yakt.past.pieces import PIECE_RECORDS
@@ -40,6 +40,7 @@ from yakt.queries import changes
 from yakt.queries.difference import LastChange, NetChanges
 from yakt.queries.history_filter import HistoryFilter
 from yakt.queries.in_words import in_words
+from yakt.queries.pages import Scan
 from yakt.queries.selection import Key, Selection
 
 NET_MAX = 500_000
@@ -82,6 +83,13 @@ async def answers_at(
         return await answers(image, requests)
 
 
+async def in_pieces(scan: Scan, work: budget.Work = budget.BULK) -> Answer:
+    """Run a scan of a pinned version, and let other work have its turn between the pieces."""
+    while (found := next(scan)) is None:
+        await budget.wait(work)
+    return found
+
+
 def _selection_for(requests: Sequence[Request]) -> Selection | None:
     """The records that these queries need; None if they need all."""
     keys: list[Key] = []
@@ -96,7 +104,9 @@ def _selection_for(requests: Sequence[Request]) -> Selection | None:
             case ListScramCredentials(user=str(user)):
                 keys.append(("scram", user))
             case ListQuotas(entity=parts) if parts:
-                keys += quota_entity(parts)
+                # A listed quota has all parts, so one is enough. A named user is shared by the fewest quotas.
+                kind, part_name = max(parts, key=lambda part: (bool(part[1]), part[0] == "user"))
+                keys.append((kind, part_name or DEFAULT_ENTITY))
             case _:
                 return None
     return Selection(keys)
@@ -261,7 +271,8 @@ async def fetch(history: History, query: FetchChanges, end_offset: int, viewer: 
     if since is None or net is None:
         reason = None if since is None else "ahead" if since > end_offset else "compacted"
         async with history.state_at(end_offset) as image:
-            return changes.whole_state(image, query, viewer, reason)
+            with image.pin(for_scan=True) as pinned:
+                return await in_pieces(changes.whole_state(pinned, query, viewer, reason))
     shown, following = await _page(net.changed(view=query.view), since - 1, query.limit, viewer)
     return Answer({"next": end_offset if following is None else following, "high_watermark": end_offset}, shown)
 

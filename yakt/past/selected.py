@@ -13,9 +13,10 @@ from yakt.image.snapshot import SnapshotLoader
 from yakt.image.tables import Change
 from yakt.metadata import errors
 from yakt.metadata.codec import decode_piece
-from yakt.metadata.records import NoOpRecord, Record
+from yakt.metadata.records import AccessControlEntryRecord, ClientQuotaRecord, NoOpRecord, Record
 from yakt.metadata.tags import ORIGIN, OriginTag
 from yakt.past.index import READ_BYTES, PastIndex
+from yakt.past.memory_room import check_room
 from yakt.past.pieces import Piece, keys_in
 from yakt.past.service_store import ServiceStore
 from yakt.queries.selection import EVERYTHING, Key, Selection
@@ -23,6 +24,8 @@ from yakt.wire.batch import timestamp_ms
 
 KEYS_MAX = 5000
 """With more keys than this, it is less work to replay everything."""
+ROOM_RECORDS = 10_000
+"""After this many selected quotas and ACLs, a reader checks that memory is left."""
 _NOTHING = NoOpRecord()
 
 
@@ -51,6 +54,7 @@ class SelectedReader:
     is_lenient: bool
     _batch: RecordBatch | None = None
     """The last batch that was read from the log: a large one has many pieces."""
+    _unchecked_records: int = 0
 
     async def load(self, snapshot_id: OffsetAndEpoch | None, selection: Selection) -> MetadataImage:
         """The selected rows of a snapshot; an empty image without one."""
@@ -64,7 +68,9 @@ class SelectedReader:
                         position = piece.file_position
                         body = self.index.snapshot_batch(snapshot_id, position).body
                     records = decode_piece(body, piece.start, piece.end, piece.position, lenient=self.is_lenient)[0]
-                    loader.add([record for record in records if selection.needs(record)])
+                    wanted = [record for record in records if selection.needs(record)]
+                    self._check_room(wanted)
+                    loader.add(wanted)
                     await budget.wait(budget.BULK)
             image = loader.finish()
         image.recent_changes.recording = False
@@ -88,6 +94,7 @@ class SelectedReader:
                         image.operation_offset = image.batch_offset = batch_offset
                     origins = piece.origins(batch)
                     wanted = [one if selection.needs(one) else _stand_in(one) for one in records]
+                    self._check_room(wanted)
                     time_ms = timestamp_ms(batch.body)
                     if changes := image.replay(at, batch.leader_epoch, time_ms, wanted, goes_on=True):
                         held.append(Step(at, time_ms, changes, list(map(origins.next, records)), False))
@@ -95,6 +102,18 @@ class SelectedReader:
         image.skip(end_offset, image.epoch)
         for step in held:
             yield step
+
+    def _check_room(self, selected: list[Record]) -> None:
+        """Raise RefusedError (OVERLOADED) if memory is short: a client id or `User:*` can select rows of all tenants.
+
+        The records of topics do not count, because the refusal advises asking about one topic.
+        """
+        self._unchecked_records += sum(
+            type(record) in (ClientQuotaRecord, AccessControlEntryRecord) for record in selected
+        )
+        if self._unchecked_records >= ROOM_RECORDS:
+            self._unchecked_records = 0
+            check_room()
 
     async def keys_between(self, since: int, end_offset: int) -> set[Key] | None:
         """The keys of the records in `[since, end_offset)`, and of those around them; None if they can concern

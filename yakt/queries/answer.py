@@ -1,7 +1,5 @@
 """Answers queries from an image, with the rows and pairs that `yakt/line/PROTOCOL.md` lists for each command."""
 
-import fnmatch
-import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -10,19 +8,19 @@ from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.demotion import demotion_of, is_demoted, signs_of
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import config_resource, find_topic
-from yakt.image.min_isr import Minimums
 from yakt.metadata import errors
 from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.demotion import Demotion
 from yakt.metadata.features import KRAFT_VERSION, SUPPORTED
 from yakt.metadata.queries import Query
-from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, TopicRow
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow
 from yakt.queries import changes, lookups, security
 from yakt.queries.min_isr import count_below_min_isr
-from yakt.queries.pages import keys_after, names_starting_with, number_key, one_row, page, with_offset
-from yakt.queries.partition_list import list_partitions, names_of
+from yakt.queries.pages import keys_after, matcher, number_key, one_row, page, with_offset
+from yakt.queries.partition_list import list_partitions
 from yakt.queries.throttles import throttles_of
+from yakt.queries.topic_list import list_topics
 
 
 def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED, min_isr: int = 1) -> Answer:
@@ -67,11 +65,6 @@ def _summary(image: MetadataImage, query: q.ShowSummary, _viewer: Viewer, min_is
     )
 
 
-def _matcher(match: str | None) -> Callable[[str], object]:
-    """A function that tells whether a name matches the glob. Without a glob all names match."""
-    return (lambda _name: True) if match is None else re.compile(fnmatch.translate(match)).match
-
-
 def _configs(image: MetadataImage, query: q.GetConfigs) -> Answer:
     key = config_resource(query.entity)
     row = image.configs.get(key)
@@ -96,48 +89,9 @@ def _topic(image: MetadataImage, query: q.ShowTopic) -> Answer:
     )
 
 
-def _topics(image: MetadataImage, query: q.ListTopics, viewer: Viewer, min_isr: int) -> Answer:
-    matches = _matcher(query.match)
-    counts = image.partition_table.counts
-    minimums = Minimums(image, min_isr) if query.counts or query.problems else None
-
-    def describe_topic(row: TopicRow) -> Pairs:
-        if minimums is None or not query.counts:
-            return describe.topic(row)
-        short, deleted = counts.under_replicated.get(row.id, {}), counts.deleted.get(row.id)
-        return {
-            **describe.topic(row),
-            "leaderless": len(counts.leaderless.get(row.id, ())),
-            "under_replicated": counts.count_under_replicated(row.id),
-            "below_min_isr": minimums.count_below(short.values()),
-            **({"deleted_partitions": len(deleted)} if deleted else {}),
-        }
-
-    def has_problem(row: TopicRow) -> bool:
-        assert minimums is not None
-        if row.id in counts.leaderless or row.id in counts.deleted or counts.count_under_replicated(row.id):
-            return True
-        return minimums.count_below(counts.catching_up.get(row.id, {}).values()) > 0
-
-    def is_wanted(row: TopicRow) -> bool:
-        return (not query.problems or has_problem(row)) and viewer.sees_topic(row.name)
-
-    if query.match is not None and not any(letter in query.match for letter in "*?["):
-        rows = [row] if (row := image.topics.get(query.match)) is not None else []
-        rows = [row for row in rows if (query.after is None or row.name > query.after) and is_wanted(row)]
-        return page(image, "topic", rows, query.limit, describe_topic, lambda row: row.name, full=query.full)
-    known = names_of(image, {*counts.leaderless, *counts.under_replicated, *counts.deleted}) if query.problems else None
-    keys = image.topics.sorted_keys() if known is None else known
-    keys = names_starting_with(keys, re.split(r"[*?\[]", query.match or "")[:1])
-    keys = names_starting_with(keys, viewer.topic_prefixes())
-    names = (name for name in keys_after(keys, query.after) if matches(name))
-    found = (row for row in map(image.topics.get, names) if row is not None and is_wanted(row))
-    return page(image, "topic", found, query.limit, describe_topic, lambda row: row.name, full=query.full)
-
-
 def _brokers(image: MetadataImage, query: q.ListBrokers) -> Answer:
     rows = map(image.brokers.get, keys_after(image.brokers.sorted_keys(), number_key(query.after)))
-    matches = _matcher(query.match)
+    matches = matcher(query.match)
 
     def is_wanted(row: BrokerRow) -> bool:
         if query.fenced not in (None, row.fenced) or (query.throttled and not throttles_of(image, row.id)):
@@ -234,7 +188,7 @@ _FILTERED: Mapping[type, Callable[[MetadataImage, Any, Viewer], Answer]] = {
 """Queries whose answers only have what the client may see."""
 _WITH_MIN_ISR: Mapping[type, Callable[[MetadataImage, Any, Viewer, int], Answer]] = {
     q.ShowSummary: _summary,
-    q.ListTopics: _topics,
+    q.ListTopics: list_topics,
     q.ListPartitions: list_partitions,
 }
 """Queries that also need the value that the brokers' files have for min.insync.replicas."""

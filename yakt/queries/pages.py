@@ -1,23 +1,61 @@
 """Answers with a page of a list: a limited number of rows, and the key after which the next page starts."""
 
+import fnmatch
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator
 from operator import itemgetter
-from typing import Any, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage
+from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.rows import PartitionRow
 
 LIMIT_MAX = 10_000
+PIECE_ROWS = 1000
+"""How many rows a query looks at before other work gets its turn."""
 T = TypeVar("T")
+Scan: TypeAlias = Iterator[Answer | None]
+"""Yields None after each piece of work, and at last the answer."""
+
+
+def needs_pieces(row_count: int) -> bool:
+    """Whether these are too many rows to look at without a pause."""
+    return row_count > PIECE_ROWS
+
+
+def at_once(scan: Scan) -> Answer:
+    """Run a scan without a pause."""
+    return next(found for found in scan if found is not None)
+
+
+def scan_page(
+    state: State,
+    kind: str,
+    looked_at: Iterable[T | None],
+    limit: int,
+    describe: Callable[[T], Pairs],
+    key_of: Callable[[T], str],
+    *,
+    full: bool,
+) -> Scan:
+    """`page` in pieces. `looked_at` has None for each row that is left out, since such rows are work too."""
+    found: list[T] = []
+    for count, row in enumerate(looked_at, 1):
+        if row is not None:
+            found.append(row)
+            if len(found) > max(1, min(limit, LIMIT_MAX)):
+                break
+        if count % PIECE_ROWS == 0:
+            yield None
+    yield page(state, kind, found, limit, describe, key_of, full=full)
 
 
 def page(
-    image: MetadataImage,
+    image: State,
     kind: str,
     found: Iterable[T],
     limit: int,
@@ -71,6 +109,11 @@ def names_starting_with(names: list[str], prefixes: list[str]) -> list[str]:
         end = bisect_right(names, prefix, start, key=itemgetter(slice(len(prefix))))
         found += names[start:end]
     return found
+
+
+def matcher(match: str | None) -> Callable[[str], object]:
+    """A function that tells whether a name matches the glob. Without a glob all names match."""
+    return (lambda _name: True) if match is None else re.compile(fnmatch.translate(match)).match
 
 
 def number_key(text: str | None) -> int | None:

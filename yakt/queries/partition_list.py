@@ -1,21 +1,25 @@
 """PARTITION LIST. A page is built without yielding, so indexes are used to skip rows that cannot match the filters.
-Scanning a million partitions would take longer than the voters wait for their leader.
+Scanning a million partitions would take longer than the voters wait for their leader. No index knows which topics
+are hidden from a user, so `scan` answers in pieces if there may be many.
 """
 
 from bisect import bisect_left
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import TypeAlias
 
 from yakt.ids import Uuid
 from yakt.image import describe
-from yakt.image.access import Viewer
-from yakt.image.image import MetadataImage
+from yakt.image.access import UNRESTRICTED, Viewer
+from yakt.image.image import MetadataImage, PinnedImage
 from yakt.image.lookups import find_topic
 from yakt.image.min_isr import Minimums
+from yakt.image.partition_counts import PartitionCounts
+from yakt.image.partition_table import PinnedPartitions
+from yakt.image.state import State
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ListPartitions
 from yakt.metadata.rows import PartitionRow
-from yakt.queries.pages import names_starting_with, page, partition_key
+from yakt.queries.pages import Scan, names_starting_with, needs_pieces, page, partition_key, scan_page
 
 Index: TypeAlias = Mapping[Uuid, Iterable[int]]
 """By topic, the numbers of the partitions that may pass one filter."""
@@ -28,6 +32,50 @@ def list_partitions(image: MetadataImage, query: ListPartitions, viewer: Viewer,
     after = partition_key(query.after) or ("", -1)
     minimums = Minimums(image, query.min_isr or min_isr) if query.below_min_isr else None
 
+    indexes = _indexes(image, query, minimums)
+    names = _topics_in(image, indexes) if query.topic is None else [query.topic]
+    if query.topic is None:
+        names = names_starting_with(names, viewer.topic_prefixes())
+    seen = filter(viewer.sees_topic, names[bisect_left(names, after[0]) :])
+    rows = (row for name in seen for row in _rows_of(image, name, indexes, after[1] + 1 if name == after[0] else 0))
+    wanted = filter(_row_filter(query, minimums), rows)
+    return page(image, "partition", wanted, query.limit, describe.partition, lambda row: row.name, full=query.full)
+
+
+def is_scan(image: MetadataImage, query: ListPartitions, viewer: Viewer) -> bool:
+    """Whether there are too many topics to authorize for `list_partitions`."""
+    if viewer is UNRESTRICTED or query.topic is not None or not needs_pieces(len(image.topics)):
+        return False
+    if not all(needs_pieces(len(index)) for index in _kept_indexes(image.partition_table.counts, query)):
+        return False
+    return needs_pieces(len(names_starting_with(image.topics.sorted_keys(), viewer.topic_prefixes())))
+
+
+def scan(pinned: PinnedImage, query: ListPartitions, viewer: Viewer, min_isr: int) -> Scan:
+    """The answer of `list_partitions` for all topics, in pieces."""
+    first_name, after_number = partition_key(query.after) or ("", -1)
+    is_wanted = _row_filter(query, Minimums(pinned, query.min_isr or min_isr) if query.below_min_isr else None)
+    assert isinstance(pinned.partitions, PinnedPartitions)
+    counts_for = pinned.partitions.counts_for
+
+    def look() -> Iterator[PartitionRow | None]:
+        names = names_starting_with(pinned.image.topics.sorted_keys(), viewer.topic_prefixes())
+        for topic in pinned.topics.rows_among([names[bisect_left(names, first_name) :]]):
+            yield None
+            if topic.name < first_name or not viewer.sees_topic(topic.name):
+                continue
+            counts = counts_for(topic)
+            left_out = set(counts.catching_up.get(topic.id, ()) if query.under_replicated else ())
+            first = after_number + 1 if topic.name == first_name else 0
+            for row in _rows_of(pinned, topic.name, _kept_indexes(counts, query), first):
+                yield row if row.partition not in left_out and is_wanted(row) else None
+
+    yield from scan_page(
+        pinned, "partition", look(), query.limit, describe.partition, lambda row: row.name, full=query.full
+    )
+
+
+def _row_filter(query: ListPartitions, minimums: Minimums | None) -> Callable[[PartitionRow], bool]:
     def is_wanted(row: PartitionRow) -> bool:
         return (
             not row.is_deleted
@@ -36,14 +84,19 @@ def list_partitions(image: MetadataImage, query: ListPartitions, viewer: Viewer,
             and (minimums is None or len(row.isr) < minimums.of(row))
         )
 
-    indexes = _indexes(image, query, minimums)
-    names = _topics_in(image, indexes) if query.topic is None else [query.topic]
-    if query.topic is None:
-        names = names_starting_with(names, viewer.topic_prefixes())
-    seen = filter(viewer.sees_topic, names[bisect_left(names, after[0]) :])
-    rows = (row for name in seen for row in _rows_of(image, name, indexes, after[1] + 1 if name == after[0] else 0))
-    wanted = filter(is_wanted, rows)
-    return page(image, "partition", wanted, query.limit, describe.partition, lambda row: row.name, full=query.full)
+    return is_wanted
+
+
+def _kept_indexes(counts: PartitionCounts, query: ListPartitions) -> list[Index]:
+    """The indexes for a query that need not be computed."""
+    indexes: list[Index] = []
+    if query.leaderless:
+        indexes.append(counts.leaderless)
+    if query.reassigning:
+        indexes.append(counts.moving)
+    if query.under_replicated or query.below_min_isr:
+        indexes.append(counts.under_replicated)
+    return indexes
 
 
 def names_of(image: MetadataImage, ids: Collection[Uuid]) -> list[str] | None:
@@ -77,7 +130,7 @@ def _topics_in(image: MetadataImage, indexes: list[Index]) -> list[str]:
     return image.topics.sorted_keys() if names is None else names
 
 
-def _rows_of(image: MetadataImage, name: str, indexes: list[Index], first: int) -> Iterator[PartitionRow]:
+def _rows_of(image: State, name: str, indexes: list[Index], first: int) -> Iterator[PartitionRow]:
     """The partitions of a topic from this number on that are in all indexes."""
     topic = image.topics.get(name)
     assert topic is not None

@@ -88,7 +88,8 @@ class Selection:
         keys = keys_of(record)
         if self._keys.isdisjoint(keys):
             return False
-        if len(keys) > 1:
+        # Each record of a quota names its whole entity. To learn a client id would select all users who share it.
+        if len(keys) > 1 and not isinstance(record, r.ClientQuotaRecord):
             self._keys.update(keys)
             self.digests.update(map(digest, keys))
         if self._partition is not None and isinstance(record, r.PartitionChangeRecord | r.PartitionRecord):
