@@ -14,6 +14,13 @@ reason is not affected, and a restarted broker can register as soon as its origi
 
 If running brokers reach a later leader, HEALTH names the silent leaders that they had never reached. That is a
 suspicion and no proof, because a pause of all brokers looks the same.
+
+A broker is fenced after one session, as usual, if any other broker is in contact, or if it is the only unfenced broker
+and had reached this leader before. Simulated brokers, and brokers that are already fenced, never cause a handover.
+
+A restarted broker leaves the ISRs to the brokers that are still silent, because it may have lost records in its crash.
+If one of those never returns, its partitions can need an unclean election. The same happens in Kafka only if that
+broker was among the last to be fenced.
 """
 
 from collections.abc import Callable, Sequence

@@ -8,6 +8,9 @@ If a fencing or a typed PARTITION ISR removes the replica, the leader learns of 
 first. But the response to its own AlterPartition overtakes the log. So `partitions` refuses such a request until a
 heartbeat of the leader shows that it has applied the last change. Meanwhile the follower stays in the ISR, and the high
 watermark waits for it. Kafka's controller grants the request.
+
+The same holds after ELR is enabled and after a failover, and takes one heartbeat interval. A leader that asks earlier
+logs INELIGIBLE_REPLICA, and asks again after half of replica.lag.time.max.ms.
 """
 
 from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey

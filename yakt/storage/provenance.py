@@ -6,6 +6,8 @@ directory that was restored from its backup. So the file is left out only if YAK
 cluster. The files of `kafka-storage.sh format` say nothing about that.
 
 The directory is read before it is locked or checked. What cannot be read counts as unknown.
+
+If Kafka starts in a directory without the file, the node stops. Restored and recovered nodes always hold the lock.
 """
 
 import enum

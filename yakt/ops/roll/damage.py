@@ -6,6 +6,13 @@ A broker that has rejoined its ISRs has only shown that it can fetch from others
   all followers from its ISRs, and writes with acks=all fail. The followers look guilty, although they are healthy.
 - **It has lost a disk** with the last in-sync replica of a partition. The partition then stays offline. If the disk is
   merely empty, the partition may instead start again without records, which `log_ends` detects.
+
+The roll waits until `--timeout` only for replicas that are not in sync. It stops after 60 s of other unbroken damage,
+or if a canary still fails, or fails again, 60 s after its first failure. The canary needs no writes, because a new
+leader also drops the followers of idle partitions if they never fetch.
+
+A broker is watched as a canary for 1.5 times replica.lag.time.max.ms and up to two more seconds, and a voter for 47 s
+(0.4 s in the test cluster). One watch of a combined server counts for both.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence

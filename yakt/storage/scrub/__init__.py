@@ -41,4 +41,11 @@ the repair. After real damage, a power failure leaves either a repaired director
 When no repair is possible. Nothing is written while the directory is not the one that this process has locked (see
 `yakt.storage.lock`), or while a write would fail. An error such as EACCES starts no repair, because the file may be
 intact. In all these cases, HEALTH says what to do, and the node serves backups from its memory.
+
+If followers or brokers cannot fetch from the leader for three seconds, because of an unreadable file or because a
+repair cannot proceed, the leader hands over to a voter that has caught up. The other voters may have the same fault, so
+a node tries this only as many times as there are voters, until an hour has passed without a failed fetch. A leader that
+cannot create files stays the leader, because an election would end every node that cannot store its vote.
+
+The read errors that count as damage are EIO, ENODATA, EILSEQ, EBADMSG and EUCLEAN.
 """
