@@ -297,6 +297,18 @@ def test_a_shutdown_ends_the_session_so_a_restart_need_not_wait(cluster: Cluster
     assert cluster.do(c.RegisterBroker(1, "h", 1))["fenced"]
 
 
+@pytest.mark.parametrize("slowest", [2, 3, 4])
+def test_a_shutdown_waits_until_every_active_broker_knows_the_new_leaders(cluster: Cluster, slowest: int) -> None:
+    for broker_id in (1, 2, 3, 4):
+        cluster.broker(broker_id)
+    cluster.topic("t", [1, 2])
+    cluster.do(c.HeartbeatBroker(slowest, at=cluster.image.end_offset - 1))
+    cluster.do(c.HeartbeatBroker(1, shutdown=True))
+    assert not cluster.do(c.HeartbeatBroker(1, shutdown=True))["shutdown"]
+    cluster.do(c.HeartbeatBroker(slowest, at=cluster.image.end_offset - 1))
+    assert cluster.do(c.HeartbeatBroker(1, shutdown=True))["shutdown"]
+
+
 def test_a_shutdown_does_not_wait_for_a_broker_that_is_starting(cluster: Cluster) -> None:
     for broker_id in (1, 2):
         cluster.broker(broker_id)

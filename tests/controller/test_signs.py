@@ -3,10 +3,11 @@
 import pytest
 
 from tests.controller.degraded import FAULTS, Fleet
+from tests.controller.kafka_commands import isr_change, partition
 from tests.controller.probed_brokers import REFUSED, UNKNOWN, World
 from yakt.controller.downloads import Position, Response
 from yakt.controller.signs import REPORTS_S
-from yakt.metadata.commands import FenceBroker, HeartbeatBroker
+from yakt.metadata.commands import AlterPartitions, FenceBroker, HeartbeatBroker
 from yakt.metadata.records import NoOpRecord
 from yakt.metadata.tags import state_tag_of
 
@@ -191,6 +192,18 @@ def test_a_second_leaders_report_is_a_sign_unless_there_is_an_excuse(fleet, excu
     assert fleet.change_isr(2, *(one for one in fleet.rows[2].isr if one)) == 0
     fleet.run(4, replicates=False)
     assert fleet.ever_shown == ({0} if excuse == "none" else set())
+
+
+@pytest.mark.parametrize("topics", [("t", "throttled"), ("throttled", "t")])
+def test_a_report_counts_wherever_its_partition_is_in_the_request(fleet, topics):
+    fleet.cluster.topic("throttled", *(row.replicas for row in fleet.rows))
+    fleet.do("CONFIG SET topic/throttled follower.replication.throttled.replicas=*")
+    fleet.change_isr(1, 1, 2)
+    changes = tuple(isr_change(partition(fleet.cluster, topic, 2), 2, 1) for topic in topics)
+    answer = fleet.cluster.do(AlterPartitions(2, fleet.brokers[2].epoch, changes))
+    assert [result["error"] for result in answer["partitions"]] == [0, 0]
+    fleet.run(4, replicates=False)
+    assert fleet.signs == {0: ["dropped"]}
 
 
 def test_a_broker_that_rejoins_just_after_the_reports_shows_no_sign(fleet):

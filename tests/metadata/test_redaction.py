@@ -29,7 +29,14 @@ from yakt.queries.in_words import in_words
     ],
 )
 def test_a_password_of_a_brokers_configs_is_shown_to_nobody(key: str) -> None:
-    record = ConfigRecord(BROKER_CONFIG, "1", key, "hunter2")
+    check_is_hidden(ConfigRecord(BROKER_CONFIG, "1", key, "hunter2"))
+
+
+def test_a_password_that_another_value_has_swallowed_is_shown_to_nobody() -> None:
+    check_is_hidden(ConfigRecord(BROKER_CONFIG, "1", "ssl.keystore.type", "JKS ssl.key.password=hunter2"))
+
+
+def check_is_hidden(record: ConfigRecord) -> None:
     image = MetadataImage()
     changes = image.replay(0, 1, 0, [record])
     told = [

@@ -41,6 +41,7 @@ What happens to nodes:
     unname 1                       the history of node 1 has no name, as after an earlier release
     restore 1                      node 1, which is down, gets a new disk with a backup, and the voters of its file
     hang 1 / block 1 300ms         the syncs of node 1 last until `flush 1`; its last step has waited for the disk
+    fill 1                         the disk of node 1 is full
     probe 1                        node 1 starts a sync of no records
     bytes 1 -> 2                   a part of a response of node 1 arrives at node 2
     observer 4                     a new node starts, which the configuration does not name
@@ -122,6 +123,7 @@ from yakt.raft.events import (
     ReadRequested,
     Received,
     RemoveVoterRequested,
+    RoomChanged,
     RoundTripMeasured,
     ShutdownRequested,
     SnapshotChecked,
@@ -454,6 +456,9 @@ class ScriptedCluster:
 
     def do_hang(self, number: str) -> None:
         self._node(number).hangs = True
+
+    def do_fill(self, number: str) -> None:
+        self._step(self._node(number), RoomChanged(has_room=False))
 
     def do_probe(self, number: str) -> None:
         self._step(self._node(number), ProbeStarted())

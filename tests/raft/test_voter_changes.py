@@ -36,6 +36,13 @@ def test_what_keeps_a_node_from_becoming_a_voter() -> None:
     assert core.obstacle_to_adding(key(4, "b"), replica.now) is Obstacle.NOT_CONNECTED, "another disk"
 
 
+@pytest.mark.parametrize(("unknown", "other"), [(2, 4), (4, 2)])
+def test_one_unknown_directory_id_prevents_the_removal_of_other_voters(unknown: int, other: int) -> None:
+    cluster = ScriptedCluster()
+    cluster.run(f"cluster 4 log=1x1\nunmet {unknown}\nstart\ncrash {unknown}\nrun 500ms")
+    cluster.run(f"refused VOTER_UNKNOWN remove 1 {other}")
+
+
 def test_the_last_voter_cannot_be_removed() -> None:
     replica = leading(1)
     assert replica.core.obstacle_to_removing(key(1), replica.now) is Obstacle.LAST_VOTER

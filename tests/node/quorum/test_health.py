@@ -1,6 +1,7 @@
 """Each node says truly how many more voters may be lost, which of them do not count, and what to do."""
 
 from collections.abc import AsyncIterator
+from itertools import permutations
 from types import SimpleNamespace
 
 import pytest
@@ -15,6 +16,7 @@ from yakt.metadata.answers import Answer, Row
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.health import assess
 from yakt.node.quorum.leader_log import LeaderLog
+from yakt.queries.quorum_outlook import tolerance
 from yakt.raft.events import RoundTripMeasured
 
 
@@ -27,6 +29,17 @@ def voter(node_id: int, silent_ms: int | None = 100, role: str | None = "followe
 def test_a_whole_quorum_tolerates_the_loss_of_a_minority(voters: int, tolerates: int) -> None:
     health = assess([voter(1, 0, "leader"), *map(voter, range(2, voters + 1))], 600)
     assert (health.tolerates, health.problems) == (tolerates, ())
+    assert tolerance(dict.fromkeys(range(voters))) == (tolerates, [])
+
+
+@pytest.mark.parametrize(("count", "tolerates"), [(3, 0), (4, 0), (5, 1), (6, 1)])
+def test_a_broken_link_between_any_two_followers_costs_one_spare_voter(count: int, tolerates: int) -> None:
+    followers = range(2, count + 1)
+    for sender, receiver in permutations(followers, 2):
+        rows = [voter(node_id, unlinked=[receiver] if node_id == sender else []) for node_id in followers]
+        health = assess([voter(1, 0, "leader"), *rows], 600)
+        assert health.tolerates == tolerates
+        assert set(health.dependable) == {1, *followers} - {sender, receiver}
 
 
 def test_each_voter_that_does_not_count_has_its_reason_and_what_to_do() -> None:
