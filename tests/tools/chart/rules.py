@@ -54,7 +54,10 @@ def _rule(kind: Any) -> dict[str, str]:
 def rules() -> dict[str, dict[str, dict[str, str]]]:
     """By table and key."""
     return {
-        name: {one.name: _PRINCIPAL if one.name == "principal" else _rule(one.type) for one in attrs.fields(table)}
+        name: {
+            one.name: _PRINCIPAL if (name, one.name) == ("tls", "principal") else _rule(one.type)
+            for one in attrs.fields(table)
+        }
         for name, table in _TABLES.items()
         if name not in ("cluster", "node")
     }

@@ -145,6 +145,13 @@ def test_the_rules_for_settings_are_those_of_a_node(rewrite: bool) -> None:
     assert path.read_text() == format_rules(), "run tools/test --rewrite tests/tools/chart/test_templates.py"
 
 
+def test_a_kerberos_principal_and_its_rules_reach_the_node(tmp_path):
+    kerberos = {"keytab": "/keys/yakt", "principal": "kafka/k1@EXAMPLE.COM", "rules": "RULE:[2:$1]/L,DEFAULT"}
+    settings = {"kerberos": kerberos, "kafka": {"protocol": "SASL_PLAINTEXT", "mechanisms": ["GSSAPI"]}}
+    config = config_of(helm(tmp_path, "template", "yakt", values={"settings": settings}).stdout)
+    assert {key: str(getattr(config.kerberos, key)) for key in kerberos} == kerberos
+
+
 @pytest.mark.parametrize("limit", ["least", "most"])
 def test_every_number_can_be_given_as_text(tmp_path: Path, limit: str) -> None:
     settings = {name: {key: one[limit] for key, one in keys.items() if limit in one} for name, keys in rules().items()}
