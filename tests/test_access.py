@@ -538,7 +538,7 @@ async def test_a_deleted_user_does_not_make_itself_again_with_a_line_that_waited
             login = base64.b64encode(f"{user}:pw".encode()).decode()
             head = f"POST /v1/lines HTTP/1.0\r\nauthorization: Basic {login}\r\ncontent-length: {len(waiting)}"
             await typist.type(f"{head}\r\n\r\n{waiting}")
-        while not service._slow_count:
+        while not service._slow_counts.total():
             await trio.testing.wait_all_tasks_blocked(0.001)
         deletion = msgspec.structs.replace(parse(f"SCRAM DELETE {user}"), origin=THIS_NODE)
         assert isinstance(await service.submit(deletion), Answer)

@@ -1,7 +1,7 @@
 """A tenant's request skips the rows of other tenants, or looks at them in pieces. These tests count work, not time."""
 
 import itertools
-from unittest.mock import Mock
+from unittest.mock import Mock, PropertyMock
 
 import pytest
 import trio
@@ -20,7 +20,8 @@ from yakt.metadata import commands as c
 from yakt.metadata import queries as q
 from yakt.metadata import records as r
 from yakt.metadata.acls import ALL, ALLOW, PREFIXED, TOPIC_TYPE, AclFilter
-from yakt.metadata.request import Options, Request
+from yakt.metadata.request import Confirmation, Options, Request
+from yakt.queries import changes
 from yakt.queries.answer import answer
 from yakt.queries.scans import is_scan, start_scan
 
@@ -201,3 +202,76 @@ async def test_past_quotas_of_a_user_need_no_room_for_others_with_the_same_clien
         assert len((await ask(("user", "0"))).rows) == 1
         assert len((await ask(("client-id", "app"), ("user", "0"))).rows) == 1
         assert (await ask(("client-id", "app"))).code == "OVERLOADED"
+
+
+def test_the_few_partitions_of_a_broker_are_listed_by_its_index():
+    image = tenants_image()
+    for query in (q.ListPartitions(broker=3), q.ListPartitions(broker=2, leader=3)):
+        assert not is_scan(image, query, last_tenant(image, is_open=True))
+
+
+async def fill_and_slow_down(service, monkeypatch):
+    """Make each client's scan of the whole state take longer than the timeout."""
+    await service.submit_all(list(map(set_quota, range(TENANTS))))
+    wait, whole_state, scanning = budget.wait, changes.whole_state, set()
+
+    def noted_scan(*arguments):
+        scanning.add(trio.lowlevel.current_task())
+        return whole_state(*arguments)
+
+    async def slow_pause(work, **options):
+        if work is budget.BULK and trio.lowlevel.current_task() in scanning:
+            await trio.sleep(2)
+        return await wait(work, **options)
+
+    monkeypatch.setattr(changes, "whole_state", noted_scan)
+    monkeypatch.setattr(budget, "wait", slow_pause)
+    return scanning
+
+
+async def expect_state(service, request):
+    assert len((await service.submit(request)).rows) >= TENANTS - 1
+
+
+@pytest.mark.parametrize("line", ["FETCH since=1", "FETCH at={end}", "FETCH at={earlier}"])
+async def test_whole_states_do_not_time_out_behind_each_other(autojump_clock, monkeypatch, line):
+    async with running_server() as server, trio.open_nursery() as nursery:
+        service = server.service
+        await fill_and_slow_down(service, monkeypatch)
+        end = service.applied_end_offset
+        if "since" in line:
+            service.image.recent_changes.begin_at(end)
+            monkeypatch.setattr(type(service.view.history), "start_offset", PropertyMock(return_value=9), raising=False)
+        for _ in range(3):
+            nursery.start_soon(expect_state, service, parse(line.format(end=end, earlier=end - 1)))
+
+
+async def test_a_burst_shares_a_scan_that_is_new_enough_and_has_its_own_bound(autojump_clock, monkeypatch):
+    monkeypatch.setattr("yakt.node.reads.SLOW_MAX", 1)
+    async with running_server() as server, trio.open_nursery() as nursery:
+        service = server.service
+        scanning = await fill_and_slow_down(service, monkeypatch)
+        for _ in range(5):
+            nursery.start_soon(expect_state, service, parse("FETCH"))
+        await trio.sleep(1)
+        assert len(service.image.quota_table.pins) == 1
+        written = await service.submit(set_quota(TENANTS))
+        assert (await service.submit(parse("FETCH"))).pairs["next"] > written.pairs["offset"]
+        assert len(scanning) == 2
+
+        monkeypatch.setattr("yakt.node.reads.SCANS_MAX", 0)
+        assert (await service.submit(parse("FETCH"))).code == "OVERLOADED"
+
+
+async def test_the_fetches_of_a_broker_do_not_wait_for_clients(autojump_clock, monkeypatch):
+    monkeypatch.setattr("yakt.node.reads.SLOW_MAX", 1)
+    async with running_server() as server, trio.open_nursery() as nursery:
+        service = server.service
+        await fill_and_slow_down(service, monkeypatch)
+        await service.submit(parse("BROKER REGISTER 11 host=h port=1 alive=true"))
+        nursery.start_soon(expect_state, service, parse("FETCH wait=1"))
+        await trio.sleep(1)
+        shared = Confirmation()  # as in one MetadataFetch over HTTP
+        with trio.fail_after(1):
+            await expect_state(service, parse("FETCH broker=11").sharing(shared))
+            await expect_state(service, parse("FETCH").sharing(shared))

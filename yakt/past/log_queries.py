@@ -36,11 +36,9 @@ from yakt.past.log_rows import who
 from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.selected import Step
 from yakt.past.topic_ids import by_name
-from yakt.queries import changes
 from yakt.queries.difference import LastChange, NetChanges
 from yakt.queries.history_filter import HistoryFilter
 from yakt.queries.in_words import in_words
-from yakt.queries.pages import Scan
 from yakt.queries.selection import Key, Selection
 
 NET_MAX = 500_000
@@ -71,23 +69,14 @@ async def answers_at(
     viewer: Viewer,
     answers: Callable[[MetadataImage, Sequence[Request]], Awaitable[list[Result]]],
 ) -> list[Result]:
-    """The results of queries with the same `at=`. `answers` makes them from an image, which may change
+    """The results of queries with the same `at=`, except FETCH. `answers` makes them from an image, which may change
     once it awaits something. Raises RefusedError.
     """
     first = requests[0]
     at = history.offset_of(first.options.at_offset, "at")
-    if isinstance(first.command, FetchChanges):
-        return [await fetch(history, first.command, at, viewer)]
     requests = [replace(one, command=(await by_name(history, one.command, viewer, at))[0]) for one in requests]
     async with history.state_at(at, _selection_for(requests)) as image:
         return await answers(image, requests)
-
-
-async def in_pieces(scan: Scan, work: budget.Work = budget.BULK) -> Answer:
-    """Run a scan of a pinned version, and let other work have its turn between the pieces."""
-    while (found := next(scan)) is None:
-        await budget.wait(work)
-    return found
 
 
 def _selection_for(requests: Sequence[Request]) -> Selection | None:
@@ -262,7 +251,13 @@ async def compare(history: History, command: Compare, viewer: Viewer) -> Answer:
     return Answer(pairs, shown)
 
 
-async def fetch(history: History, query: FetchChanges, end_offset: int, viewer: Viewer) -> Answer:
+async def fetch(
+    history: History,
+    query: FetchChanges,
+    end_offset: int,
+    viewer: Viewer,
+    whole_state: Callable[[FetchChanges, Viewer, str | None], Awaitable[Answer]],
+) -> Answer:
     """FETCH and VIEW of changes that are no longer in the image, or of the state at an offset."""
     history.check(end_offset, "at")
     since, net = None if query.since is None else history.locate(query.since), None
@@ -270,9 +265,7 @@ async def fetch(history: History, query: FetchChanges, end_offset: int, viewer: 
         net = await _net(history, since, end_offset)
     if since is None or net is None:
         reason = None if since is None else "ahead" if since > end_offset else "compacted"
-        async with history.state_at(end_offset) as image:
-            with image.pin(for_scan=True) as pinned:
-                return await in_pieces(changes.whole_state(pinned, query, viewer, reason))
+        return await whole_state(query, viewer, reason)
     shown, following = await _page(net.changed(view=query.view), since - 1, query.limit, viewer)
     return Answer({"next": end_offset if following is None else following, "high_watermark": end_offset}, shown)
 

@@ -46,6 +46,9 @@ def is_scan(image: MetadataImage, query: ListPartitions, viewer: Viewer) -> bool
     """Whether there are too many topics to authorize for `list_partitions`."""
     if viewer is UNRESTRICTED or query.topic is not None or not needs_pieces(len(image.topics)):
         return False
+    brokers = [broker_id for broker_id in (query.broker, query.leader) if broker_id is not None]
+    if not all(needs_pieces(image.partition_table.count_of(broker_id)) for broker_id in brokers):
+        return False
     if not all(needs_pieces(len(index)) for index in _kept_indexes(image.partition_table.counts, query)):
         return False
     return needs_pieces(len(names_starting_with(image.topics.sorted_keys(), viewer.topic_prefixes())))
