@@ -33,6 +33,7 @@ class Controller:
     """The only voter of a quorum, with three registered brokers. An error in any response raises AssertionError."""
 
     def __init__(self, quorum: Quorum, stack: ExitStack) -> None:
+        self.system = "YAKt" if "lines" in quorum.options else "Kafka"
         self._pid = quorum.processes[0].pid
         self._port = quorum.ports[0]
         self._compiler_ns: dict[str, int] = {}

@@ -83,7 +83,8 @@ def _count_acls(controller, name=None, pattern=ANY, principal=None):
 
 
 def _describe_user(controller, tenant):
-    assert _count_acls(controller, principal=f"User:{tenant}") == ACLS
+    count = _count_acls(controller, principal=f"User:{tenant}")
+    assert count == ACLS, f"{controller.system} describes {count} ACLs of {tenant}"
 
 
 def _describe_topic(controller, tenant):
