@@ -26,6 +26,7 @@ class Host:
 
     def __init__(self, directory, name):
         self.name = name
+        self.umask = 0o022
         self.shared = directory / "shared"
         self.root = directory / name
         self.home = self.root / "home/operator"
@@ -35,7 +36,7 @@ class Host:
         """Run a script in the operator's home directory, up to the first command that fails."""
         enter = ("nsenter", "--target", self.pid_file.read_text(), "--mount", "--net", "--pid", "--root", "--wd")
         shell = ("timeout", COMMAND_S, "bash", "-eo", "pipefail", "-c", f"cd\n{script}")
-        return machine.run(*enter, *shell, env=_VARIABLES, umask=0o022, **options)
+        return machine.run(*enter, *shell, env=_VARIABLES, umask=self.umask, **options)
 
     def add_service(self, name, command):
         """Create a user and a unit of this name."""
