@@ -11,6 +11,7 @@ from prompt_toolkit.auto_suggest import AutoSuggestFromHistory
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion
 from prompt_toolkit.document import Document
 from prompt_toolkit.history import FileHistory, History, InMemoryHistory
+from prompt_toolkit.patch_stdout import StdoutProxy
 
 from yakt.client.blocking_client import BlockingClient
 from yakt.client.completion import NAMES_TIMEOUT_S, complete_line
@@ -23,6 +24,22 @@ from yakt.net.address import Address
 
 NAMES_AGE_S = 2.0
 """How long looked-up names are cached."""
+
+
+class OutputAbovePrompt(StdoutProxy):
+    """A replacement for standard output, whose thread writes events above the line that the user is typing."""
+
+    def __init__(self) -> None:
+        super().__init__(raw=True)
+
+    def drain(self) -> None:
+        """Wait until all text is on the screen.
+
+        The thread first looks for a prompt, and then writes. A prompt that appeared in between would get the text.
+        """
+        self.flush()
+        self.close()  # This is the only way to wait for the thread, so a new one has to start.
+        super().__init__(raw=True)
 
 
 class NameLookup:
