@@ -47,9 +47,13 @@ class CompanyWithTokens(Company):
     async def check(self, stage):
         self.hmacs.update([await self.create()])
         for token_id, hmac in self.hmacs.items():
+            # Kafka's controller learns a new token's HMAC only after its reply, as the brokers do.
+            log_in = partial(self.list_topics, token_id, hmac)
+            await until(log_in, lambda told: stage in told.split(), within_s=60)
+
             renewed = await self.tool(TOKEN_COMMAND, "--renew", "--renew-time-period", "-1", "--hmac", hmac)
             assert "Completed renew operation" in renewed
-            await until(partial(self.list_topics, token_id, hmac), lambda told: stage in told.split(), within_s=60)
+            await until(log_in, lambda told: stage in told.split(), within_s=60)
         print(f"{len(self.hmacs)} tokens were renewed, and have logged in")
 
         if stage == "failover":
