@@ -99,7 +99,7 @@ def keys_after(keys: list[T], after: T | None) -> Iterator[T]:
 
 
 def names_starting_with(names: list[str], prefixes: list[str]) -> list[str]:
-    """Those of the sorted names that have one of the prefixes. The result may be the same list."""
+    """The sorted names that have one of the prefixes. The result may be the same list."""
     if "" in prefixes:
         return names
     found: list[str] = []
