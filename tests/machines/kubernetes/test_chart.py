@@ -102,7 +102,8 @@ def renew_certificate(release):
 
 def lose_all_volumes(release):
     """Kubernetes starts the nodes on empty volumes, while the broker keeps asking them."""
-    release.run("kubectl delete pvc data-yakt-{0,1,2} --wait=false; kubectl delete pod yakt-{0,1,2}")
+    # kubectl could wait for ever, because a new pod gets the same name.
+    release.run("kubectl delete pvc data-yakt-{0,1,2} --wait=false; kubectl delete pod yakt-{0,1,2} --wait=false")
     logs = "for id in 0 1 2; do kubectl logs yakt-$id | grep -c code=log_missing; done"
     wait_for(lambda: release.run(logs, check=False), lambda counts: re.match(r"([1-9]\d*\n){3}", counts))
     assert "timed out" in release.run("kubectl wait pod/yakt-0 --for=condition=Ready --timeout 30s", check=False)
