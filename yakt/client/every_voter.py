@@ -14,7 +14,7 @@ from yakt.client.blocking_connection import BlockingConnection
 from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, UNKNOWN, USAGE, status_of_end
 from yakt.client.replies import parse_line
 from yakt.errors import RemoteProtocolError
-from yakt.line.replies import ReplyFormat, ReplyLine, format_end
+from yakt.line.replies import ReplyFormat, ReplyLine, format_end, format_json
 from yakt.metadata.answers import Answer, Pairs
 from yakt.metadata.reasons import ReasonCode
 from yakt.net.address import Address
@@ -51,7 +51,7 @@ def ask_every_voter(
     # If all servers that answer refuse, the request or the login is at fault, and not the quorum.
     answers = [one for one in received if not isinstance(one, str)]
     if answers and all(answer.parsed.kind != "ok" for answer in answers):
-        return Verdict(answers[0].sent, status)
+        return Verdict(_as_json(answers[0].parsed) if form == "json" else answers[0].sent, status)
 
     pairs = _combine({server: _health_of(reply) for server, reply in zip(servers, replies, strict=True)})
     first_word = line.split(maxsplit=1)[0]
@@ -77,6 +77,12 @@ def _exchange(connection: BlockingConnection, line: str) -> _Received:
     connection.send(line, "")
     sent = connection.receive_lines(time.monotonic() + ANSWER_S)[0]
     return _Received(sent, parse_line(sent))
+
+
+def _as_json(refusal: ReplyLine) -> bytes:
+    """The line that the node would have sent after `HELLO format=json`."""
+    tag = {"tag": refusal.tag} if refusal.tag else {}
+    return format_json({"_": "err", **tag, "code": refusal.name, **refusal.pairs}).encode()
 
 
 def _health_of(reply: ReplyLine | str) -> Pairs:
