@@ -25,6 +25,12 @@ def test_the_first_rule_that_matches_the_whole_subject_counts(rules: str, subjec
     assert mapped_name(rules, subject) == name
 
 
+def test_text_after_an_empty_match_stays_in_the_name_as_in_java() -> None:
+    rules = "RULE:(?:CN=(admin))?.*?/$1/"
+    assert mapped_name(rules, "CN=admin") == "admin"
+    assert mapped_name(rules, "CN=admin-guest") == "admin-guest"
+
+
 @pytest.mark.parametrize(
     "rules",
     ["", "cn", "DEFAULTS", "RULE:a/b", "RULE:a/b/X", "RULE:(/b/", "RULE:\\p{L}/b/", "RULE:[a&&[^b]]/b/", "RULE:a/$/"],

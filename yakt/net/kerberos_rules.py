@@ -16,7 +16,7 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from yakt.net.principal_rules import compile_java, in_case, java_template
+from yakt.net.principal_rules import compile_java, in_case, java_template, replace_all
 
 _RULE = re.compile(
     r"""RULE:\[ (?P<count>[0-9]{1,9}) : (?P<format>[^\]]*) \]
@@ -47,20 +47,8 @@ class _Rule(NamedTuple):
         if self.condition is not None and not self.condition.fullmatch(text):
             return None
         if self.old is not None:
-            text = _replace_all(self.old, self.new, text) if self.replaces_all else self.old.sub(self.new, text, 1)
+            text = replace_all(self.old, self.new, text) if self.replaces_all else self.old.sub(self.new, text, 1)
         return in_case(text, self.case)
-
-
-def _replace_all(old: re.Pattern[str], new: str, text: str) -> str:
-    """Java moves on after an empty match, whereas `re.sub` first looks for a longer match at the same place."""
-    result = ""
-    copied_to = 0
-    search_from = 0
-    while search_from <= len(text) and (found := old.search(text, search_from)):
-        result += text[copied_to : found.start()] + found.expand(new)
-        copied_to = found.end()
-        search_from = found.end() if found[0] else found.end() + 1
-    return result + text[copied_to:]
 
 
 def check_kerberos_rules(rules: str) -> None:
