@@ -1,6 +1,7 @@
 """Invalid requests, timeouts and limits. A client that exceeds them must not affect others."""
 
 import contextlib
+import ssl
 
 import msgspec
 import pytest
@@ -8,9 +9,11 @@ import trio
 import trio.testing
 
 from tests.kafka.harness import Client, KafkaServer, find_address, running_server
+from tests.kafka.live_quorum import registration
 from tests.kafka.probes import PRINCIPAL, VERSIONS, is_alive, is_closed
 from tests.logs import capture_logs
 from tests.node.cluster import CLUSTER_ID, parse
+from tests.support.company import new_root
 from tests.support.passes import crowd_of_lists
 from tests.support.polling import until
 from yakt import budget
@@ -22,6 +25,7 @@ from yakt.kafka.handlers import HANDLERS
 from yakt.kafka.listener import KafkaLimits, serve
 from yakt.kafka.messages import configs, connections, fetch, topics
 from yakt.metadata.answers import Answer
+from yakt.net.credentials import Credentials
 from yakt.node.interface import Traffic
 
 OVER_MEMORY = "the requests and responses of all clients exceed {} bytes, and this client has the largest part"
@@ -99,6 +103,28 @@ async def test_the_number_of_connections_is_limited() -> None:
         await until(lambda: traffic.connections == 0)
         assert traffic.requests["ApiVersions", "OK"] == 3
         nursery.cancel_scope.cancel()
+
+
+async def test_a_broker_registers_although_python_cannot_decode_its_certificate(tmp_path):
+    root = new_root(tmp_path)
+    points = b"http://ca.example/M\xfcller.crl"  # Latin-1, which OpenSSL accepts
+    for tag in (0x86, 0xA0, 0xA0, 0x30, 0x30):  # from the URI outwards, as in RFC 5280, section 4.2.1.13
+        points = bytes([tag, len(points)]) + points
+    issued = root._issue("broker", f"crlDistributionPoints = DER:{points.hex()}", days=50)
+    context = ssl.create_default_context(cafile=root.pem)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.load_cert_chain(issued.chain, issued.key)
+
+    credentials = Credentials(*root.issue("127.0.0.1").files())
+    listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
+    about = DispatcherSettings(node_id=NodeId(1), cluster_id=CLUSTER_ID, find_address=find_address)
+    async with running_server() as server, trio.open_nursery() as nursery:
+        nursery.start_soon(serve, server.service, listeners, about, KafkaLimits(), Traffic(), credentials)
+        address = listeners[0].socket.getsockname()
+        async with await trio.open_ssl_over_tcp_stream(*address, ssl_context=context) as stream:
+            response = await Client(stream).ask(apis.BROKER_REGISTRATION, 4, registration(11))
+        nursery.cancel_scope.cancel()
+    assert response.error_code == 0
 
 
 async def test_no_connection_is_set_up_for_a_client_that_has_disconnected(server, autojump_clock, monkeypatch):
