@@ -94,7 +94,7 @@ async def test_a_restore_needs_no_further_step_on_machines_that_remember(tmp_pat
         await health(cluster.node(1), codes=["log_missing"])
         await stop_all(cluster)
 
-        # The directories that the waiting nodes have created are still there.
+        # `restore` empties its directory, as the manual does. The other nodes keep those that they have created.
         for node_id in (1,) if is_one_node else (1, 2, 3):
             await restore(cluster.node(node_id), backup, *(["--one-node"] if is_one_node else []))
         await start(cluster, 1, 2, 3)
