@@ -29,6 +29,7 @@ from yakt.ops.backup.backup_file import read_backup
 from yakt.ops.backup.only_voter import recovered_state
 from yakt.ops.backup.recover import OLD_LOG, install_recovery
 from yakt.ops.backup.restored_state import CLOCK_ZERO_MS, OFFSET_JUMP, PRODUCER_ID_JUMP, RestoredState
+from yakt.storage.format import REPLACED_DIRECTORY
 from yakt.storage.store import Store, open_store
 from yakt.wire import batch as wire
 
@@ -202,6 +203,17 @@ def test_the_records_before_the_recovery_can_still_be_read(directory: Path, caps
     assert f"yakt log {directory / OLD_LOG}" in capsys.readouterr().out
     assert cli.main(["log", str(directory / OLD_LOG)]) == 0
     assert capsys.readouterr().out == before
+
+
+def test_a_recovery_leaves_the_metadata_that_a_download_has_replaced(directory: Path) -> None:
+    """After a rollback of the other disks, that may be the only copy of committed records."""
+    segment = directory / REPLACED_DIRECTORY / "00000000000000000000.log"
+    segment.parent.mkdir()
+    segment.write_bytes(b"records that no other node has")
+
+    assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
+
+    assert segment.read_bytes() == b"records that no other node has"
 
 
 def test_a_second_survivor_that_is_recovered_does_not_continue_the_log_of_the_first(directory: Path) -> None:

@@ -35,7 +35,7 @@ from yakt.ops.backup.running_voters import Running, check_voters
 from yakt.raft.trust.rules import is_repair
 from yakt.server.moving_in import check_movable
 from yakt.storage import format as fmt
-from yakt.storage.store import Store, open_store
+from yakt.storage.store import LogLimits, Store, open_store
 
 OLD_LOG = "yakt.before-recovery"
 """The directory, within the data directory, that has the log as it was before the last recovery."""
@@ -207,8 +207,10 @@ def _opened(directory: Path) -> Iterator[_Opened]:
 
     node_id, configured = properties.node_id, quorum_state.voters
     check_movable(directory)
+    # The old log goes to OLD_LOG. It must not displace what a download has replaced, which may be the only copy.
+    limits = LogLimits(keeps_replaced=False)
     with keeping_owner(directory):
-        store = open_store(directory, properties.cluster_id, node_id, no_uuid, voters=configured)
+        store = open_store(directory, properties.cluster_id, node_id, no_uuid, voters=configured, limits=limits)
         try:
             yield _Opened(store, properties.cluster_id, node_id)
         except BaseException:
