@@ -5,7 +5,7 @@ import queue
 import ssl
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -21,6 +21,7 @@ from yakt.kafka.authorization import Authorizer
 from yakt.kafka.dispatch import DispatcherSettings
 from yakt.kafka.listener import KafkaLimits, serve
 from yakt.kafka.messages.cluster import DescribeClusterRequest
+from yakt.kafka.messages.connections import ApiVersionsRequest
 from yakt.metadata.answers import Answer
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream
@@ -162,3 +163,34 @@ async def test_a_certificate_says_who_a_client_is_unless_it_has_to_log_in(
         else:
             assert (await client.ask(apis.DESCRIBE_CLUSTER, 1, request)).error_code == error
         await stream.aclose()
+
+
+@pytest.mark.parametrize(
+    ("client_auth", "has_sasl", "name", "is_served"),
+    [
+        ("required", False, "alice", True),
+        ("required", False, "bob", False),
+        ("required", True, "bob", True),  # The password names the user.
+        ("requested", False, "bob", True),  # He would be served without his certificate too.
+    ],
+)
+async def test_a_required_certificate_must_match_a_rule_even_without_acls(
+    certs, client_auth, has_sasl, name, is_served
+):
+    credentials = Credentials(certs / "node1.pem", certs / "node1.key", certs / "ca.pem", "RULE:^CN=(alice)$/$1/")
+    settings = DispatcherSettings(
+        node_id=NodeId(1), cluster_id=CLUSTER_ID, find_address=find_address, has_sasl=has_sasl, client_auth=client_auth
+    )
+    context = ssl.create_default_context(cafile=certs / "ca.pem")
+    context.load_cert_chain(certs / f"{name}.pem", certs / f"{name}.key")
+    [listener] = await trio.open_tcp_listeners(0, host=HOST)
+
+    async with running_server() as server, trio.open_nursery() as nursery:
+        nursery.start_soon(serve, server.service, [listener], settings, KafkaLimits(), Traffic(), credentials)
+        plain = await trio.open_tcp_stream(*listener.socket.getsockname())
+        stream = TlsStream(plain, context, server_side=False, server_name=HOST)
+        await stream.handshake()
+        with nullcontext() if is_served else pytest.raises((EOFError, trio.BrokenResourceError)):
+            assert (await Client(stream).ask(apis.API_VERSIONS, 0, ApiVersionsRequest())).error_code == 0
+        await stream.aclose()
+        nursery.cancel_scope.cancel()
