@@ -22,6 +22,7 @@ def test_a_reference_page_is_current(name: str, rewrite: bool) -> None:
 def test_the_variables_are_those_that_the_code_reads() -> None:
     source = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "yakt").rglob("*.py"))
     read = re.findall(r'(?:environ\.get\(|environ\[|getenv\()"([A-Z_]+)"', source)
+    read += re.findall(r'VARIABLE = "(YAKT_[A-Z_]+)"', source)
     read += re.findall(r"\$(YAKT_[A-Z_]+)\b", source)  # as messages name them
     read += re.findall(r"\$\{([A-Z_]+):-", (ROOT / "tools" / "yakt").read_text(encoding="utf-8"))
     assert set(read) == set(VARIABLES)

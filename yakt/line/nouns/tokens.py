@@ -21,7 +21,7 @@ TOKENS = (
         reply=("count", "offset"),
         notes=(
             "Clients create and renew tokens through a broker, if the nodes have key_file in [tokens].",
-            "An expired token is removed within an hour.",
+            "By default, an expired token is removed within an hour.",
         ),
     ),
     CommandSpec(
