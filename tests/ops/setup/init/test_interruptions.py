@@ -20,7 +20,7 @@ from tests.support.init_directories import (
 )
 from yakt.ops.setup.init import journal, running
 
-pytestmark = pytest.mark.usefixtures("in_cluster")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("in_cluster")]
 
 
 def restore(state):

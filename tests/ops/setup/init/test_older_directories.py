@@ -22,7 +22,11 @@ from tests.support.init_directories import (
 from tests.support.releases import check_out, run_release
 from yakt.storage.properties import read_properties
 
-pytestmark = [pytest.mark.processes, pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is needed")]
+pytestmark = [
+    pytest.mark.external,
+    pytest.mark.processes,
+    pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is needed"),
+]
 
 
 @pytest.fixture(scope="module")
