@@ -76,6 +76,7 @@ def test_random_histories_can_be_replayed_as_printed():
 
 
 @pytest.mark.parametrize("fault", SINGLE_FAULTS)
+@pytest.mark.slow
 def test_no_single_lasting_fault_costs_more_than_under_kafkas_rules(fault):
     assert failures(histories_with(fault)) == {}
 

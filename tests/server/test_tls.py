@@ -78,6 +78,7 @@ async def test_a_running_cluster_changes_over_to_tls_node_by_node(tmp_path: Path
     assert len(written) > 6
 
 
+@pytest.mark.slow
 async def test_each_listener_with_tls_and_a_renewed_certificate(tmp_path: Path) -> None:
     configs = dev_configs(tmp_path, nodes=1, base_port=0)
     certs = make_certs(tmp_path, configs)
@@ -107,6 +108,7 @@ async def test_each_listener_with_tls_and_a_renewed_certificate(tmp_path: Path) 
             assert "yakt_certificate_expires_timestamp_seconds 1." in page
 
 
+@pytest.mark.slow
 async def test_each_listener_ends_with_close_notify(tmp_path):
     configs = dev_configs(tmp_path, nodes=1, base_port=0)
     certs = make_certs(tmp_path, configs)

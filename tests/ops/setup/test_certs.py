@@ -18,6 +18,7 @@ def credentials(directory: Path, name: str) -> Credentials:
     return Credentials(directory / f"{name}.pem", directory / f"{name}.key", directory / "ca.pem")
 
 
+@pytest.mark.slow
 def test_new_add_and_renew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     certs = tmp_path / "certs"
     assert main(["certs", "new", str(certs), "1=host1,10.0.0.1", "2=::1", "--user", "alice", "--days", "5"]) == 0

@@ -131,6 +131,7 @@ def test_the_steps_say_what_to_expect_and_where_to_type(host, capsys):
         assert (said in printed) == (host == "h1")
 
 
+@pytest.mark.slow
 def test_only_the_administrator_and_brokers_are_super_users_and_only_nodes_are_peers(cluster):
     lookalikes = "all-brokers,broker,broker11x,xbroker11,Broker11,Admin,n1"
     assert main(["init", "cluster", "--add-clients", lookalikes, "--add-brokers", "n2.example"]) == 0
@@ -312,6 +313,7 @@ def test_fewer_than_three_brokers_get_factors_that_work_and_a_warning(count, cap
         ({"release": "4.2", "hosts": "n1=a,n2=b,n3=c"}, ""),
     ],
 )
+@pytest.mark.slow
 def test_only_the_risks_of_this_cluster_are_warned_of(arguments, warning, capsys):
     assert init(**arguments) == 0
     printed = capsys.readouterr()
@@ -320,6 +322,7 @@ def test_only_the_risks_of_this_cluster_are_warned_of(arguments, warning, capsys
     assert " ".join(printed.out.splitlines()[-2:]) == recommended.DEMOTION_COST
 
 
+@pytest.mark.slow
 def test_a_renewed_certificate_can_replace_the_installed_one(cluster, capsys):
     old = (cluster / "n1/broker11.pem").read_text()
     assert main(["certs", "renew", "cluster/admin"]) == 0
