@@ -25,6 +25,8 @@ LISTED = Known("different wording", "YAKt names the topic.", [OTHER_WORDS.replac
         ({}, Verdict.PASSED),
         ({"inspected": ("socketServer",)}, Verdict.PASSED),
         ({"inspected": ("socketServer", "metadataCache")}, Verdict.OBSERVED),
+        ({"id": "[test-template:testUncleanLeaderElectionEnabledClassic()]"}, Verdict.OBSERVED),
+        ({"id": "[test-template:testUncleanLeaderElectionInvalidTopicOverride()]"}, Verdict.PASSED),
         ({"nodes": 0}, Verdict.UNPROVEN),
         ({"brokers": 0}, Verdict.UNPROVEN),
         ({"kafka_led": True}, Verdict.KAFKA_LED),

@@ -10,8 +10,8 @@ import attrs
 KNOWN = Path(__file__).with_name("known")
 _ADDRESS_PARTS = {"config", "socketServer"}
 """A test reads these parts of a controller only to find its id and port, which are the node's."""
-_READS_GLOBAL_METRICS = "[method:testKRaftControllerMetrics("
-"""This test finds the observer's metrics in the registry of the whole JVM, which the adapter does not see."""
+_READS_GLOBAL_METRICS = re.compile(r":(testKRaftControllerMetrics\(|testUncleanLeaderElection(Enabled|Disabled))")
+"""These tests find the observer's metrics in the registry of the whole JVM, where the brokers' metrics are too."""
 
 
 class Verdict(StrEnum):
@@ -70,6 +70,6 @@ def judge(result, listed):
     # A pass says something about YAKt only if the test's cluster ran on it.
     if not (result.nodes and result.brokers):
         return Verdict.UNPROVEN
-    if set(result.inspected) - _ADDRESS_PARTS or _READS_GLOBAL_METRICS in result.id:
+    if set(result.inspected) - _ADDRESS_PARTS or _READS_GLOBAL_METRICS.search(result.id):
         return Verdict.OBSERVED
     return Verdict.PASSED

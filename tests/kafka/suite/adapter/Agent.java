@@ -66,6 +66,9 @@ public class Agent implements ClassFileTransformer {
         before("kafka.raft.KafkaRaftManager", "shutdown", "Controllers.raftStops(client());");
         before("org.apache.kafka.raft.KafkaRaftClient", "shutdown", "Controllers.raftStops(this);");
 
+        before("org.apache.kafka.server.metrics.KafkaYammerMetrics", "defaultRegistry",
+            "if (Runner.onYakt) Controllers.readMetrics();");
+
         // With the node's id, the observer would take the node's election for its own.
         edit("org.apache.kafka.controller.QuorumController$Builder", type -> type.getDeclaredConstructors()[0]
             .insertBefore("if (Runner.onYakt) $1 += Controllers.OBSERVER_ID_OFFSET;"));

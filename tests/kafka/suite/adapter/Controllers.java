@@ -78,6 +78,15 @@ public class Controllers {
         if (REPLAYED_PARTS.contains(part)) catchUp(observer);
     }
 
+    /**
+     * Lets all observers catch up before a test reads the metrics of the whole JVM. An active controller has counted an
+     * election before any broker learns of it, but an observer may be slower than the brokers.
+     */
+    public static void readMetrics() throws InterruptedException {
+        if (!Evidence.isTestClass(Evidence.callerOfHookedMethod())) return;
+        for (Node node : nodes.values()) catchUp(node.observer);
+    }
+
     /** Waits until the observer has replayed what its node has committed. */
     public static void catchUp(ControllerServer observer) throws InterruptedException {
         Node node = nodes.get(observer.config().nodeId());
