@@ -38,6 +38,8 @@ def kdc(tmp_path_factory):
     with running_kdc(tmp_path_factory.mktemp("kdc"), *free_ports(1)) as running:
         for principal in ("kafka/k1", "kafka/k2", "HTTP/k1", "alice", "bob", "a/b/c"):
             running.add(principal, KEYTAB)
+        for principal in ("kafka/s1", "kafka/s2", "account"):
+            running.add_with_password(principal, "shared", 3)
         yield running
 
 
@@ -187,6 +189,54 @@ async def test_a_wrong_key_is_refused_and_a_new_key_needs_no_restart(server, kdc
     shutil.copy(kdc.directory / KEYTAB, KEYTAB)
     assert await is_served(await logged_in(server))
     assert await is_served(earlier)
+
+
+def use_keys(server, kdc, principal, *entries):
+    kdc.write_keytab(KEYTAB, *entries)
+    server.kerberos = KerberosAcceptor(KEYTAB, principal, "DEFAULT")
+
+
+@pytest.mark.parametrize(
+    "entries",
+    [
+        pytest.param([("kafka/s1", "shared", 1)], id="lower"),
+        pytest.param([("kafka/s1", "shared", 300)], id="higher"),
+        pytest.param([("kafka/s1", "shared", 0)], id="zero"),
+        pytest.param([("account", "shared", 1)], id="no host"),
+        pytest.param([("kafka/s1", "old", 1), ("kafka/s1", "shared", 1)], id="appended"),
+        pytest.param([("kafka/s1", "old", 3), ("kafka/s1", "shared", 3)], id="same version twice"),
+        pytest.param([("kafka/s2", "shared", 3), ("kafka/s1", "shared", 3)], id="two hosts"),
+        pytest.param([("kafka/s2", "shared", 1), ("kafka/s1", "shared", 1)], id="two hosts, lower"),
+        pytest.param([("kafka/s1@OTHER", "shared", 1), ("kafka/s1", "shared", 1)], id="two realms"),
+    ],
+)
+async def test_the_right_key_is_found_whatever_its_version(server, kdc, entries):
+    principal = entries[-1][0]
+    use_keys(server, kdc, principal, *entries)
+    kdc.run("kadmin.local", "ktremove", "-k", KEYTAB.absolute(), "bob")  # This leaves a hole before the key.
+    assert await is_served(await logged_in(server, initiator(service=principal)))
+
+
+@pytest.mark.parametrize("owner", ["kafka/s2", "kafka/s11", "kafka/s1/x", "HTTP/s1", "kafka/s1@YAKT.TESS", "kafka"])
+async def test_the_keys_of_other_principals_and_realms_are_never_tried(server, kdc, owner):
+    use_keys(server, kdc, "kafka/s1", (owner, "shared", 3), ("kafka/s1", "own", 1))
+    await expect_refusal(server, initiator(service="kafka/s1").step())
+
+
+async def test_a_wrong_version_admits_no_other_ticket_and_no_replay(server, kdc, monkeypatch):
+    monkeypatch.setenv("KRB5RCACHETYPE", "none")
+    use_keys(server, kdc, "kafka/s1", ("kafka/s1", "shared", 1), ("kafka/s2", "shared", 3))
+    for service in ("kafka/s2", "kafka/k2", "HTTP/k1"):
+        await expect_refusal(server, initiator(service=service).step())
+    token = initiator(service="kafka/s1").step()
+    assert not (await begin(await server.connect(), token)).error_code
+    await expect_no_answer(server, token, "replay")
+
+
+async def test_the_client_can_retry_if_the_keys_cannot_be_copied(server, kdc, monkeypatch):
+    use_keys(server, kdc, "kafka/s1", ("kafka/s1", "shared", 1))
+    monkeypatch.setattr(os, "memfd_create", lambda name: os.open("/dev/full", os.O_WRONLY))
+    await expect_no_answer(server, initiator(service="kafka/s1").step(), "No space left")
 
 
 async def test_a_replay_gets_no_answer_even_after_a_restart(server, monkeypatch):

@@ -24,6 +24,7 @@ from tests.support.polling import eventually
 SECRET = "hunter2+secret"
 """Every password in these tests starts with hunter2, so that one search finds any in the output."""
 REALM = "YAKT.TEST"
+_CIPHER = "aes256-cts-hmac-sha1-96"
 
 
 def _base64(data):
@@ -132,6 +133,19 @@ class Kdc:
     def add(self, principal, keytab, *options):
         self.run("kadmin.local", "addprinc", "-randkey", *options, principal)
         self.run("kadmin.local", "ktadd", "-k", keytab, principal)
+
+    def add_with_password(self, principal, password, version):
+        """The key depends only on the password, so principals can share one, as an Active Directory account's do."""
+        options = ("-pw", password, "-kvno", str(version), "-e", f"{_CIPHER}:onlyrealm")
+        self.run("kadmin.local", "addprinc", *options, principal)
+
+    def write_keytab(self, keytab, *entries):
+        """Append keys without asking the KDC. Each entry has the arguments of `add_with_password`."""
+        script = "".join(
+            f"addent -password -p {principal} -k {version} -e {_CIPHER} -s {REALM}\n{password}\n"
+            for principal, password, version in entries
+        )
+        subprocess.check_output(["ktutil"], env=self.environment, text=True, input=f"{script}wkt {keytab}\n")
 
     def log(self):
         return (self.directory / "kdc.log").read_text()

@@ -8,7 +8,7 @@ import pytest
 
 from tests.kafka.lab.releases import NEWEST
 from tests.kafka.real.company_migration import HOST, Company, run
-from tests.support.login_servers import REALM, running_kdc
+from tests.support.login_servers import REALM, SECRET, running_kdc
 from tests.support.sockets import free_ports
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
@@ -51,7 +51,9 @@ class WithKerberos(Company):
 
 async def test_a_cluster_with_kerberos_migrates_and_goes_back(kafka_tools, tmp_path, monkeypatch):
     with running_kdc(tmp_path, *free_ports(1)) as kdc:
-        kdc.add(f"kafka/{HOST}", "kafka.keytab")
+        # Java accepts this keytab, although its version is not the KDC's, and another host has the same key.
+        kdc.add_with_password(f"kafka/{HOST}", SECRET, 3)
+        kdc.write_keytab(tmp_path / "kafka.keytab", ("kafka/other", SECRET, 1), (f"kafka/{HOST}", SECRET, 1))
         company = WithKerberos(kafka_tools(NEWEST), tmp_path, monkeypatch)
         company.java_options = (f"-Djava.security.krb5.conf={kdc.configuration}",)
         monkeypatch.setenv("KAFKA_OPTS", *company.java_options)
