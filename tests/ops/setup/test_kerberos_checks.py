@@ -109,7 +109,6 @@ def test_the_settings_carry_over(machine, translate):
         ('"krb5.conf"', '"none"', "none cannot be read"),
         ('"krb5.conf"', '"other.conf"', "the default realm is OTHER"),
         ("DEFAULT", "RULE:[2:$3]", "is no part of a principal"),
-        ("DEFAULT", "RULE:[2:$2]", "User:localhost, whom this node would not let act as a broker"),
         ("GSSAPI", "PLAIN", "no listener uses this table"),
         ("[kerberos]", "[other]", "GSSAPI needs the table"),
     ],
@@ -133,6 +132,18 @@ def test_an_unfit_machine_fails_the_checks_and_the_start(machine, translate, mon
 
     monkeypatch.setitem(sys.modules, "gssapi.raw", None)
     expect_no_start(machine, "Kerberos needs another package")
+
+
+@pytest.mark.processes
+def test_only_the_migration_needs_an_acl_for_the_user_of_the_controllers(machine, translate):
+    translate("super.users=User:ops\n")
+    assert "User:kafka, whom this node would not let act as a broker" in machine.check(5)
+    machine.run(f"check-config {FILE}", 0)
+    with subprocess.Popen(yakt_command("serve", str(FILE)), stderr=subprocess.PIPE) as process:
+        try:
+            assert any(b" serving: " in line for line in process.stderr)
+        finally:
+            process.kill()
 
 
 def test_an_acl_is_enough_and_a_node_with_a_new_disk_may_fetch_it(machine, translate):
