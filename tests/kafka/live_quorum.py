@@ -27,8 +27,8 @@ def format_disks(cluster):
 
 
 @asynccontextmanager
-async def running(size=3, *, is_formatted=False):
-    """A new cluster, which node 1 leads."""
+async def running(size=3, *, is_formatted=False, **settings):
+    """A new cluster, which node 1 leads. `settings` are fields of `Cluster`."""
 
     async def deliver():
         while True:
@@ -36,7 +36,7 @@ async def running(size=3, *, is_formatted=False):
             await trio.sleep(0.05)
 
     async with trio.open_nursery() as nursery:
-        cluster = Cluster(size=size, eager=(1, 2, 3), trio_clock=True)
+        cluster = Cluster(size=size, eager=(1, 2, 3), trio_clock=True, **settings)
         if is_formatted:
             format_disks(cluster)
         nodes = Quorum(cluster, nursery)

@@ -31,6 +31,7 @@ from yakt.node.service import NodeService
 from yakt.queries.answer import answer
 from yakt.raft import events
 from yakt.raft.core import KRAFT_VERSIONS, RaftConfig
+from yakt.raft.foreign_logs import ForeignLogsReport
 from yakt.raft.messages import Message
 from yakt.repair.attempt import Repair, Repaired
 from yakt.repair.sources import StoreSource, offer_of
@@ -163,7 +164,13 @@ class Node:
             random=lambda: 0.0,
             in_thread=at_once,
         )
+        self.service.observers.foreign.keeper.send = self._report_foreign_logs
         return self.service
+
+    def _report_foreign_logs(self, report: ForeignLogsReport) -> None:
+        for other in self.cluster.others(self):
+            if other.service is not None and (self.id, other.id) not in self.cluster.cut:
+                other.service.observers.foreign.keeper.receive(self.id, report)
 
     @property
     def explainer(self) -> Explainer:

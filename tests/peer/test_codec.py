@@ -30,6 +30,7 @@ from yakt.peer.messages import (
     Refusal,
     Welcome,
 )
+from yakt.raft.foreign_logs import ForeignLog, ForeignLogsReport
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     EndQuorumEpochRequest,
@@ -198,6 +199,10 @@ SAMPLES: dict[str, tuple[PeerApi, PeerMessage]] = {
         ForwardResponse((ForwardResult(b"OK first=0", Offset(11), Epoch(3)), ForwardResult(b"ERR NOT_FOUND"))),
     ),
     "Ping request": (PeerApi.PING, PingRequest()),
+    "Ping request, with foreign logs": (
+        PeerApi.PING,
+        PingRequest(ForeignLogsReport(3, 258, (ForeignLog(ReplicaKey(11, b"\x0b" * 16), OffsetAndEpoch(2, 10), 7),))),
+    ),
     "Ping response": (PeerApi.PING, PingResponse()),
 }
 CORRELATION = 258

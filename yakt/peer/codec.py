@@ -31,6 +31,7 @@ from yakt.peer.messages import (
     Refusal,
     Welcome,
 )
+from yakt.raft.foreign_logs import ForeignLog, ForeignLogsReport
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     EndQuorumEpochRequest,
@@ -245,7 +246,9 @@ FORWARD_RESPONSE = struct_of(
     ForwardResponse,
     results=ARRAY(struct_of(ForwardResult, text=BYTES, offset=OPTIONAL(INT64), epoch=OPTIONAL(INT32))),
 )
-PING = struct_of(PingRequest)
+_FOREIGN_LOG = struct_of(ForeignLog, broker=_REPLICA, end=_POINT, found_at=OPTIONAL(INT64))
+_FOREIGN_LOGS = struct_of(ForeignLogsReport, epoch=INT32, mark=INT64, logs=ARRAY(_FOREIGN_LOG))
+PING = struct_of(PingRequest, foreign_logs=field(NULLABLE(_FOREIGN_LOGS), tag=0))
 PONG = struct_of(PingResponse)
 
 _HELLO = codec_of(IDENTITY, 0, prefix=MAGIC)

@@ -188,6 +188,8 @@ class PeerConnection:
         if frame.api is codec.PeerApi.PING:
             if isinstance(message, PingRequest):
                 self._put(codec.PeerApi.PING, PingResponse(), frame.correlation)
+                if message.foreign_logs is not None:
+                    self._receive(self, message, frame.correlation)
             elif frame.correlation == PROBE_CORRELATION and self._on_probe_answered is not None:
                 on_answer, self._on_probe_answered = self._on_probe_answered, None
                 on_answer()

@@ -40,9 +40,11 @@ from yakt.peer.messages import (
     Addresses,
     ForwardRequest,
     Identity,
+    PingRequest,
 )
 from yakt.peer.repair_connection import RepairServer
 from yakt.peer.security import PeerSecurity
+from yakt.raft.foreign_logs import ForeignLogsReport
 from yakt.raft.messages import Message, PeerState, Request
 from yakt.tasks import ContainFailure
 
@@ -125,6 +127,12 @@ class Links:
         if len(member.forwarded) > FORWARDED_MAX:
             del member.forwarded[next(iter(member.forwarded))]
         return True
+
+    def report_foreign_logs(self, report: ForeignLogsReport) -> None:
+        """Send a report to every connected node. A full queue drops it."""
+        for _, member in self.members.items():
+            if (connection := member.dialled or member.accepted) is not None:
+                connection.send_request(PingRequest(report), 0)
 
     def disconnect(self, node: NodeId) -> None:
         """Close the connections with a node, so that both exchange new hellos."""

@@ -28,6 +28,7 @@ from yakt.peer.messages import (
 )
 from yakt.peer.security import PeerSecurity
 from yakt.raft.events import DialProgress
+from yakt.raft.foreign_logs import ForeignLogsReport
 from yakt.raft.messages import Message, PeerState
 
 
@@ -66,6 +67,9 @@ class PeerEvents(Protocol):
 
     def forward_answered(self, source: NodeId, response: ForwardResponse, correlation: int) -> None:
         """The response to `Links.forward`."""
+
+    def foreign_logs_reported(self, source: NodeId, report: ForeignLogsReport) -> None:
+        """`source` says which brokers have metadata logs of another lineage."""
 
     def turn_ended(self) -> None:
         """All events of one turn have been reported."""
@@ -155,6 +159,8 @@ class LocalEnd(HelloEnd):
             self.events.forwarded(connection.node, message, reply)
         elif isinstance(message, ForwardResponse):
             self._take_forward_answer(connection.node, message, correlation)
+        elif isinstance(message, PingRequest) and message.foreign_logs is not None:
+            self.events.foreign_logs_reported(connection.node, message.foreign_logs)
         else:
             assert not isinstance(message, (PingRequest, PingResponse)), "the connection answers pings itself"
             self.events.received(connection.node, message, correlation)

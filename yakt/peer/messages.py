@@ -11,6 +11,7 @@ import msgspec
 
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft import messages as raft
+from yakt.raft.foreign_logs import ForeignLogsReport
 
 
 class Addresses(msgspec.Struct, frozen=True, kw_only=True):
@@ -125,6 +126,9 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
 
 class PingRequest(msgspec.Struct, frozen=True):
     """Sent by either side, to measure the round trip, or to see after a silence whether the other is alive."""
+
+    foreign_logs: ForeignLogsReport | None = None
+    """A ping carries this report because every release answers a ping, and skips the fields that it does not know."""
 
 
 class PingResponse(msgspec.Struct, frozen=True):

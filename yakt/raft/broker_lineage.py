@@ -2,13 +2,13 @@
 
 YAKt gives brokers committed records only. So in a cluster that YAKt has bootstrapped and led, a broker's log is a
 prefix of the committed log. Any other log is **foreign**: it comes from another cluster with the same id, usually the
-real one, while the nodes run on empty disks. If such a broker followed this cluster, it would find none of its
-partitions in the metadata, and would set them aside or delete them.
+real one, while the nodes run on empty disks or on old copies of their directories. If such a broker followed this
+cluster, it would set aside or delete the partitions that it does not find in the metadata.
 
-A Fetch names no lineage and no mark, so these foreign logs cannot be recognized:
+A Fetch names no lineage and no mark, so these foreign logs cannot be recognized. The first three are still refused if
+some node saw the broker earlier, while its log did not fit (`yakt.raft.foreign_logs`).
 
-- A log that ends at an offset which this log has in the same epoch, unless this node saw the broker while it was
-  still ahead (`yakt.node.observers.foreign_brokers`).
+- A log that ends at an offset which this log has in the same epoch.
 - A log that ends before the start of this trimmed log, in an epoch that is not above the first one here.
 - The log of a broker whose id is registered here, if its last epoch is below every epoch of this trimmed log.
 - An empty log, even if the broker still has partitions.

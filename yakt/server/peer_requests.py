@@ -12,6 +12,7 @@ from yakt.node.replica.driver import Driver
 from yakt.node.service import NodeService
 from yakt.peer.messages import ForwardRequest, ForwardResponse, Identity
 from yakt.raft import events
+from yakt.raft.foreign_logs import ForeignLogsReport
 from yakt.raft.messages import Message
 from yakt.server import forwarded
 from yakt.server.registration import differences, peer_met_event, registration_of
@@ -65,6 +66,7 @@ class PeerEventHandler:
 
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         self.driver.take(events.LinkOpened(peer, recognized_as_voter))
+        self.service.observers.foreign.keeper.send_soon()
 
     def link_lost(self, peer: NodeId) -> None:
         self.driver.link_lost(peer)
@@ -78,6 +80,9 @@ class PeerEventHandler:
 
     def forward_answered(self, source: NodeId, response: ForwardResponse, correlation: int) -> None:
         forwarded.take_response(self.service, source, response, correlation)
+
+    def foreign_logs_reported(self, source: NodeId, report: ForeignLogsReport) -> None:
+        self.service.observers.foreign.keeper.receive(source, report)
 
     def turn_ended(self) -> None:
         self.service.end_turn()

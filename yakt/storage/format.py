@@ -8,6 +8,7 @@ import itertools
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from typing import TypeAlias
 
 import google_crc32c
 import msgspec
@@ -419,24 +420,39 @@ def parse_given_way(data: bytes) -> Uuid | None:
     return parse_lineage(data) if _parse_checked(data) else None
 
 
-def format_foreign_logs(ends: Mapping[ReplicaKey, OffsetAndEpoch]) -> bytes:
-    """A line `broker directory offset epoch` for each log."""
-    return _format_checked(
-        [f"{broker.id} {format_uuid(broker.directory_id)} {end.offset} {end.epoch}" for broker, end in ends.items()]
-    )
+StoredForeignLogs: TypeAlias = Mapping[ReplicaKey, tuple[OffsetAndEpoch, Offset | None]]
+"""The end of each broker's log, and the high watermark at which it was found to be foreign, if that is known."""
 
 
-def parse_foreign_logs(data: bytes) -> dict[ReplicaKey, OffsetAndEpoch]:
+def format_foreign_logs(logs: StoredForeignLogs) -> bytes:
+    """The lines `broker directory high-watermark 0` and `broker directory offset epoch` for each log.
+
+    Release 0.9.0 accepts only lines of four fields, and keeps the last one of each directory.
+    """
+    lines = []
+    for broker, (end, found_at) in logs.items():
+        key = f"{broker.id} {format_uuid(broker.directory_id)}"
+        if found_at is not None:
+            lines.append(f"{key} {found_at} 0")
+        lines.append(f"{key} {end.offset} {end.epoch}")
+    return _format_checked(lines)
+
+
+def parse_foreign_logs(data: bytes) -> StoredForeignLogs:
     """Parse the result of `format_foreign_logs`."""
-    ends = {}
+    logs = {}
+    earlier_offsets: dict[ReplicaKey, Offset] = {}
     for line in _parse_checked(data):
         words = line.split()
         if len(words) != 4:
             raise CodecError(f"a line has {len(words)} fields instead of 4")
         broker = ReplicaKey(NodeId(_int(words[0], "the broker", 2**31 - 1)), _uuid(words[1], "its directory"))
         offset = Offset(_int(words[2], "the offset", 2**63 - 1))
-        ends[broker] = OffsetAndEpoch(Epoch(_int(words[3], "the epoch", 2**31 - 1)), offset)
-    return ends
+        epoch = Epoch(_int(words[3], "the epoch", 2**31 - 1))
+
+        logs[broker] = OffsetAndEpoch(epoch, offset), earlier_offsets.get(broker)
+        earlier_offsets[broker] = offset
+    return logs
 
 
 def format_high_watermark(point: OffsetAndEpoch) -> bytes:

@@ -358,6 +358,8 @@ class Store:
         """Remove all records from `end_offset` on, at which a batch must start. The result is durable."""
         if end_offset < self.end_offset:
             logger.warning("truncating the log, because the leader's differs", **self._keep_aside(end_offset))
+        if self.foreign_logs.depends_on(end_offset):
+            self.foreign_logs.discard()
         self._log.truncate(end_offset)
         self._mark_snapshot()
 
@@ -485,6 +487,7 @@ class Store:
             logger.info("a snapshot replaces this node's log", **self._keep_aside(covered))
 
         was_empty = self.end_offset == 0
+        self.foreign_logs.discard()
         self._snapshots.install(snapshot_id)
         self._log.restart(snapshot_id)
         self._last_download_end = snapshot_id.offset

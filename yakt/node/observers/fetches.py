@@ -26,11 +26,11 @@ from msgspec.structs import replace
 from yakt import budget
 from yakt.controller.downloads import SMALL_SIZE, Position, Response
 from yakt.errors import RefusedError
-from yakt.ids import NEVER, ReplicaKey
+from yakt.ids import NEVER, OffsetAndEpoch, ReplicaKey
 from yakt.node.interface import FETCH_WAIT_MAX_MS, SharedResult, has_news
 from yakt.node.leadership import Leadership
 from yakt.node.observers.catch_up_slots import SLOTS, WAIT_MAX_S, CatchUpSlots
-from yakt.node.observers.foreign_brokers import ForeignBrokers
+from yakt.node.observers.foreign_brokers import ForeignBrokers, log_end_of
 from yakt.node.observers.shared_responses import Request, SharedResponses
 from yakt.node.replica.driver import Driver
 from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
@@ -83,7 +83,8 @@ class Observers:
         async with trio.open_nursery() as nursery:
             start_supervised(nursery, "fetch timeouts", self._release_in_time)
             start_supervised(nursery, "judging foreign logs", self.foreign.keep_confirming)
-            start_supervised(nursery, "storing foreign logs", self.foreign.keep_saving)
+            start_supervised(nursery, "storing foreign logs", self.foreign.keeper.keep_saving)
+            start_supervised(nursery, "reporting foreign logs", self.foreign.keeper.keep_sending)
             start_supervised(nursery, "shared responses", self._drop_unused)
             start_supervised(nursery, "fetches at a leader change", self._release_at_leader_change, leadership)
 
@@ -93,17 +94,15 @@ class Observers:
             self.slots.clear()  # Brokers go to the next leader, and may leave their connections open.
             self.release_all()
             self.foreign.wake()
+            self.foreign.keeper.send_soon()
 
     async def fetch(
         self, observer: "LogObserver", request: FetchRequest, sent_at: float
     ) -> SharedResult[FetchResponse]:
         """See `Observer.fetch`."""
         core, observer.is_following = self._driver.core, False
-        if request.replica is not None:
-            has_passed = await self.foreign.screen(request.replica, request)
-            observer.accept(request.replica if has_passed else None)
-            if not has_passed:
-                return SharedResult(FetchResponse(None, request.epoch, Error.BROKER_NOT_AVAILABLE))
+        if request.replica is not None and not await observer.screen(request.replica, request):
+            return SharedResult(FetchResponse(None, request.epoch, Error.BROKER_NOT_AVAILABLE))
 
         if not self.admit(request):
             return await self._redirect(observer, request, sent_at)
@@ -226,10 +225,9 @@ class Observers:
     ) -> SharedResult[FetchSnapshotResponse]:
         """See `Observer.fetch_snapshot`."""
         if request.replica is not None:
-            if not await self.foreign.screen(request.replica, request):
+            if not await observer.screen(request.replica, request):
                 failure = FetchSnapshotResponse(leader_id=None, epoch=request.epoch, error=Error.BROKER_NOT_AVAILABLE)
                 return SharedResult(failure)
-            observer.accept(request.replica)
             self.slots.use(observer)
             if (active := self._driver.loader.active) is not None:
                 now = self._driver.environment.now()
@@ -285,6 +283,16 @@ class LogObserver:
         self.admit, self.respond = observers.admit, observers.respond
         self._observers = observers
         self._accepted: ReplicaKey | None = None
+        self._first_end: OffsetAndEpoch | None = None
+        """Where the log of the accepted broker ended at its first request that passed."""
+
+    async def screen(self, replica: ReplicaKey, request: Request) -> bool:
+        """Whether the core may answer a broker's request on this connection."""
+        first_end = self._first_end if replica == self._accepted else None
+        has_passed = await self._observers.foreign.screen(replica, request, first_end)
+        self.accept(replica if has_passed else None)
+        self._first_end = first_end or log_end_of(request)
+        return has_passed
 
     def accept(self, replica: ReplicaKey | None) -> None:
         """Note whose fetch has just passed the screening on this connection; None if it has failed."""

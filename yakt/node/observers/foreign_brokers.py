@@ -8,26 +8,23 @@ connections whose last fetch was served.
     it is foreign ---> the fetch fails after HOLD_S, in the broker's own epoch, and the broker asks another node
     unknown ---------> the node confirms its high watermark as for a linearizable read, and judges again
 
-A refused broker stays at its offset while this log grows and is trimmed, so its log may come to look like a prefix.
-Each node therefore stores where the foreign logs end. Anybody who may fetch can forge such an entry, so an entry counts
-only for that disk, in that epoch and up to that offset, and not for a broker that is registered here.
+A log that was once foreign stays so, even when it comes to look like a prefix of this one (`yakt.raft.foreign_logs`).
 """
 
-import math
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
-from functools import partial
 
 import attrs
 import trio
 
-from yakt.errors import CodecError, RefusedError, StorageError
-from yakt.ids import Epoch, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.errors import RefusedError
+from yakt.ids import Epoch, Instant, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.logger import logger
 from yakt.metadata import errors
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.net.log_limiter import LogLimiter
+from yakt.node.observers.foreign_log_keeper import ForeignLogKeeper
 from yakt.node.observers.shared_responses import Request
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.refused_brokers import LOG_KEYS
@@ -42,27 +39,21 @@ FIRST_FETCH_WAIT_S = 3.0
 """How long a registration waits for its broker's first fetch. A broker reconnects within a second."""
 REPORT_S = 60.0
 """A broker is reported for this long after its last fetch, which spans a restart of the broker."""
-SAVE_PAUSE_S = 1.0
 BROKERS_MAX = 5000
-"""The most logs that are remembered. The one that has been silent for longest is forgotten first."""
+"""The most logs that are remembered. The oldest is forgotten first."""
 NAMED_MAX = 20
 
 
 @attrs.frozen
-class _ForeignLog:
-    """Where a foreign log ends, with the time and this node's high watermark at the broker's last fetch."""
+class _Refusal:
+    """The time and this node's high watermark when it last refused a broker's fetch."""
 
-    end: OffsetAndEpoch
-    seen_at: float = -math.inf
-    seen_at_offset: int = 0
-
-    def may_end_at(self, end: OffsetAndEpoch) -> bool:
-        """Whether this log can end at `end` now. A power failure at the broker may have shortened it."""
-        return end.epoch == self.end.epoch and 0 < end.offset <= self.end.offset
+    at: Instant
+    high_watermark: Offset
 
 
 class ForeignBrokers:
-    """What one node knows about the logs of its brokers. `keep_confirming` and `keep_saving` must be running.
+    """Screens the brokers of one node. `keep_confirming` and the tasks of `keeper` must be running.
 
     `confirm` waits as a linearizable read does, and `in_thread` runs a call that blocks on the disk.
     """
@@ -74,81 +65,86 @@ class ForeignBrokers:
         confirm: Callable[[], Awaitable[None]],
         in_thread: Callable[[Callable[[], None]], Awaitable[None]],
     ) -> None:
+        self.keeper = ForeignLogKeeper(driver, file, in_thread, BROKERS_MAX)
         self._driver = driver
-        self._file = file
         self._confirm = confirm
-        self._in_thread = in_thread
-        self._foreign = {replica: _ForeignLog(end) for replica, end in _load(file).items()}
+        self._refusals: dict[ReplicaKey, _Refusal] = {}
         self._unknown: dict[ReplicaKey, OffsetAndEpoch] = {}
         """The logs that wait for the next confirmation."""
         self._accepted: dict[int, Counter[ReplicaKey]] = {}
         """By broker id, the open connections whose last fetch has passed."""
         self._needs_confirmation = trio.Event()
-        self._needs_saving = trio.Event()
         self._waiting = trio.lowlevel.ParkingLot()
         self._log_limiter = LogLimiter()
 
     # --- Fetches
 
-    async def screen(self, replica: ReplicaKey, request: Request) -> bool:
-        """Whether the core may answer a broker's request. Does not wait if the broker's log fits."""
-        if self._passes(replica, request):
+    async def screen(self, replica: ReplicaKey, request: Request, first_end: OffsetAndEpoch | None) -> bool:
+        """Whether the core may answer a broker's request. Does not wait if the broker's log fits.
+
+        `first_end` is where that log ended when the requests on this connection began to pass, if they have.
+        """
+        if self._passes(replica, request, first_end):
             return True
         with trio.move_on_after(HOLD_S):
             while True:
                 await self._waiting.park()
-                if replica not in self._foreign and self._passes(replica, request):
+                if not self._is_refused(replica) and self._passes(replica, request, first_end):
                     return True
         return False
 
-    def _passes(self, replica: ReplicaKey, request: Request) -> bool:
+    def _passes(self, replica: ReplicaKey, request: Request, first_end: OffsetAndEpoch | None) -> bool:
+        end = log_end_of(request)
+        is_fetch = isinstance(request, FetchRequest)
         if request.cluster_id not in (None, self._driver.core.quorum.cluster_id):
             return True  # The core's refusal names no epoch.
-
-        if not isinstance(request, FetchRequest):
-            # The request does not say where the broker's log ends. But the snapshot's id, which some leader has offered
-            # to the broker, is a committed position too.
-            if self._is_refused(replica):
-                return False
-            return self._fits(replica, request.snapshot_id, request.epoch)
-
-        if not self._fits(replica, OffsetAndEpoch(request.last_fetched_epoch, request.fetch_offset), request.epoch):
+        if not is_fetch and self._is_refused(replica):
             return False
-        if self._foreign.pop(replica, None) is not None:
-            self._needs_saving.set()
-        return True
-
-    def _fits(self, replica: ReplicaKey, end: OffsetAndEpoch, brokers_epoch: Epoch) -> bool:
-        if end.offset < 0 or not 0 <= end.epoch <= brokers_epoch:
+        if end.offset < 0 or not 0 <= end.epoch <= request.epoch:
             return True  # No log ends there, and the core refuses the request.
 
-        # Even a deposed leader knows all that a broker can have received, unless the broker is in a later epoch.
-        core = self._driver.core
-        is_confirmed = core.leader_high_watermark is not None and brokers_epoch <= core.epoch
-        verdict = self._judge(replica, end, is_confirmed=is_confirmed)
-        if verdict is Verdict.FOREIGN:
-            self._note_foreign(replica, end)
-        elif verdict is Verdict.UNKNOWN and len(self._unknown) < BROKERS_MAX:
-            self._unknown[replica] = end
-            self._needs_confirmation.set()
+        if self._is_remembered(replica, end, first_end):
+            verdict = Verdict.FOREIGN
+        else:
+            verdict = self._judge(replica, end, is_confirmed=self._knows_all_commits(request.epoch))
+
+        match verdict:
+            case Verdict.FOREIGN:
+                self._note_foreign(replica, end)
+            case Verdict.UNKNOWN if len(self._unknown) < BROKERS_MAX:
+                self._unknown[replica] = end
+                self._needs_confirmation.set()
+            case Verdict.FITS if is_fetch:
+                self._refusals.pop(replica, None)
+                self.keeper.current().on_fitting_fetch(replica)
         return verdict is Verdict.FITS
+
+    def _is_remembered(self, replica: ReplicaKey, end: OffsetAndEpoch, first_end: OffsetAndEpoch | None) -> bool:
+        logs = self.keeper.current()
+        if not logs.recognizes(replica, end):
+            return False
+        has_fetched_its_way_there = first_end is not None and not logs.recognizes(replica, first_end)
+        return not has_fetched_its_way_there and broker_lineage.applies(self._driver.core.quorum)
+
+    def _knows_all_commits(self, brokers_epoch: Epoch) -> bool:
+        """Even a deposed leader knows all that a broker can have received, unless the broker is in a later epoch."""
+        core = self._driver.core
+        return core.leader_high_watermark is not None and brokers_epoch <= core.epoch
 
     def _judge(self, replica: ReplicaKey, end: OffsetAndEpoch, *, is_confirmed: bool) -> Verdict:
         quorum = self._driver.core.quorum
-        is_registered = self._driver.loader.image.brokers.get(replica.id) is not None
-        known = self._foreign.get(replica)
-        if known is not None and known.may_end_at(end) and not is_registered and broker_lineage.applies(quorum):
-            return Verdict.FOREIGN
+        is_registered = self.keeper.registered_at(replica.id) is not None
         return broker_lineage.judge(quorum, end, is_confirmed=is_confirmed, is_registered=is_registered)
 
     def _note_foreign(self, replica: ReplicaKey, end: OffsetAndEpoch) -> None:
         now = self._driver.environment.now()
-        before = self._foreign.pop(replica, None)
-        self._foreign[replica] = _ForeignLog(end, now, self._driver.high_watermark)
-        if len(self._foreign) > BROKERS_MAX:
-            del self._foreign[next(iter(self._foreign))]
-        if before is None or before.end != end:
-            self._needs_saving.set()
+        high_watermark = self._driver.high_watermark
+        self.keeper.current().on_refused(replica, end, high_watermark)
+
+        self._refusals.pop(replica, None)  # The latest refusal comes last.
+        self._refusals[replica] = _Refusal(now, high_watermark)
+        if len(self._refusals) > BROKERS_MAX:
+            del self._refusals[next(iter(self._refusals))]
 
         if self._log_limiter.admit(str(replica.id % LOG_KEYS), now, replica.id) is not None:
             reason = describe_foreign([replica.id])
@@ -183,9 +179,7 @@ class ForeignBrokers:
                 raise errors.invalid_registration(describe_foreign([broker_id]).text)
 
         # No fetch has come in time. A registration would cancel what an earlier fetch has shown, however long ago.
-        was_foreign = any(replica.id == broker_id for replica in self._foreign)
-        is_registered = self._driver.loader.image.brokers.get(broker_id) is not None
-        if will_fetch and was_foreign and not is_registered and self._awaits_fetch(broker_id):
+        if will_fetch and self._awaits_fetch(broker_id) and self.keeper.current().suspects(broker_id):
             raise errors.invalid_registration(describe_foreign([broker_id]).text)
 
     def _awaits_fetch(self, broker_id: int) -> bool:
@@ -195,22 +189,22 @@ class ForeignBrokers:
         return core.is_leader and broker_lineage.applies(core.quorum)
 
     def _refused_with_id(self, broker_id: int) -> list[ReplicaKey]:
-        return [replica for replica in self._foreign if replica.id == broker_id and self._is_refused(replica)]
+        return [replica for replica in self._refusals if replica.id == broker_id and self._is_refused(replica)]
 
     def _is_refused(self, replica: ReplicaKey) -> bool:
         """Whether the broker has recently shown a foreign log, and has neither been served nor registered since."""
-        log = self._foreign.get(replica)
-        if log is None or self._driver.environment.now() - log.seen_at >= REPORT_S:
+        refusal = self._refusals.get(replica)
+        if refusal is None or self._driver.environment.now() - refusal.at >= REPORT_S:
             return False
-        row = self._driver.loader.image.brokers.get(replica.id)
-        has_registered_since = row is not None and row.epoch >= log.seen_at_offset
+        registered_at = self.keeper.registered_at(replica.id)
+        has_registered_since = registered_at is not None and registered_at >= refusal.high_watermark
         return not has_registered_since and replica not in self._accepted.get(replica.id, ())
 
     def refused_ids(self) -> list[int]:
         """The brokers that this node refuses now, ascending."""
-        return sorted({replica.id for replica in self._foreign if self._is_refused(replica)})
+        return sorted({replica.id for replica in self._refusals if self._is_refused(replica)})
 
-    # --- Background tasks
+    # --- Confirmations
 
     async def keep_confirming(self) -> None:
         """Judge the logs that are ahead of this node's. On long links, that takes longer than a fetch may wait."""
@@ -227,27 +221,15 @@ class ForeignBrokers:
                         self._note_foreign(replica, end)
                 self.wake()
 
-    async def keep_saving(self) -> None:
-        """Store the ends of the foreign logs whenever they have changed."""
-        while True:
-            await self._needs_saving.wait()
-            self._needs_saving = trio.Event()
-            ends = {replica: log.end for replica, log in self._foreign.items()}
-            try:
-                await self._in_thread(partial(self._file.save, ends))
-            except StorageError as exc:
-                event = "cannot store which brokers have another lineage"
-                self._log_limiter.log(logger.warning, "", self._driver.environment.now(), event, reason=str(exc))
-                self._needs_saving.set()
-            await trio.sleep(SAVE_PAUSE_S)
 
+def log_end_of(request: Request) -> OffsetAndEpoch:
+    """Where the broker's log ends.
 
-def _load(file: ForeignLogsFile) -> dict[ReplicaKey, OffsetAndEpoch]:
-    try:
-        return file.load()
-    except (StorageError, CodecError) as exc:
-        logger.warning("cannot read which brokers had another lineage, so they are judged anew", reason=str(exc))
-        return {}
+    A FetchSnapshot does not say. But the snapshot's id, which some leader has offered, is a committed position too.
+    """
+    if isinstance(request, FetchRequest):
+        return OffsetAndEpoch(request.last_fetched_epoch, request.fetch_offset)
+    return request.snapshot_id
 
 
 def describe_foreign(broker_ids: Collection[int]) -> Reason:
@@ -259,9 +241,11 @@ def describe_foreign(broker_ids: Collection[int]) -> Reason:
     return Reason(
         ReasonCode.BROKER_OTHER_LINEAGE,
         f"{subject} metadata that this cluster never committed. Such a broker is refused, because it would lose its "
-        "partitions here. If the nodes run on empty or wrong disks, stop them and bring the real disks back, or "
-        "restore from the broker's metadata log with `yakt snapshot restore`. If the broker is a leftover of an "
-        "earlier cluster, stop it, then empty and format its log directories, which deletes its records. After a split "
-        "brain or a rollback of disks, move only its directory __cluster_metadata-0 away: it then keeps the partitions "
-        "that this cluster knows",
+        "partitions here. If the nodes run on empty or wrong disks, or on old copies such as volume snapshots, stop "
+        "them and bring the real disks back. If those are gone, stop the nodes, and run `yakt snapshot restore` on the "
+        "most recent metadata log of a refused broker (`yakt snapshot verify DIRECTORY` shows where a log ends). "
+        "Either way deletes the topics that were created on the present disks only. If the broker is a leftover of an "
+        "earlier cluster, stop it, then empty and format its log directories, which deletes its records. Only if it "
+        "followed the side of a split brain that you gave up, stop it and move its directory __cluster_metadata-0 "
+        "away, which deletes the partitions that this cluster does not assign to it",
     )
