@@ -210,10 +210,10 @@ def use_keys(server, kdc, principal, *entries):
         pytest.param([("kafka/s1@OTHER", "shared", 1), ("kafka/s1", "shared", 1)], id="two realms"),
     ],
 )
-async def test_the_right_key_is_found_whatever_its_version(server, kdc, entries):
+async def test_the_right_key_is_found_whatever_its_version(server, kdc, entries, tmp_path):
     principal = entries[-1][0]
     use_keys(server, kdc, principal, *entries)
-    kdc.run("kadmin.local", "ktremove", "-k", KEYTAB.absolute(), "bob")  # This leaves a hole before the key.
+    kdc.run("kadmin.local", "ktremove", "-k", tmp_path / KEYTAB, "bob")  # This leaves a hole before the key.
     assert await is_served(await logged_in(server, initiator(service=principal)))
 
 

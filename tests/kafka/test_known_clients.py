@@ -13,7 +13,10 @@ import pytest
 import trio
 
 from tests.kafka.harness import Client, find_address, running_server
+from tests.logs import capture_logs
 from tests.node.cluster import CLUSTER_ID, parse
+from tests.support.company import new_root
+from tests.support.polling import until
 from yakt.ids import NodeId
 from yakt.image.access import AccessRules
 from yakt.kafka import apis
@@ -194,3 +197,28 @@ async def test_a_required_certificate_must_match_a_rule_even_without_acls(
             assert (await Client(stream).ask(apis.API_VERSIONS, 0, ApiVersionsRequest())).error_code == 0
         await stream.aclose()
         nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("presented", ["other CA", "self-signed", "none"])
+async def test_the_log_says_why_java_presents_a_certificate_of_another_ca(certs, tmp_path, presented):
+    credentials = Credentials(certs / "node1.pem", certs / "node1.key", certs / "ca.pem", "cn")
+    settings = DispatcherSettings(
+        node_id=NodeId(1), cluster_id=CLUSTER_ID, find_address=find_address, client_auth="required"
+    )
+    context = ssl.create_default_context(cafile=certs / "ca.pem")
+    if presented != "none":
+        root = new_root(tmp_path)
+        issued = root.issue("broker") if presented == "other CA" else root
+        context.load_cert_chain(issued.pem, issued.key)
+    [listener] = await trio.open_tcp_listeners(0, host=HOST)
+
+    async with running_server() as server, trio.open_nursery() as nursery:
+        nursery.start_soon(serve, server.service, [listener], settings, KafkaLimits(), Traffic(), credentials)
+        plain = await trio.open_tcp_stream(*listener.socket.getsockname())
+        with capture_logs() as logs:
+            async with TlsStream(plain, context, server_side=False, server_name=HOST) as stream:
+                await stream.handshake()
+                await until(lambda: any("reason" in entry for entry in logs))
+        nursery.cancel_scope.cancel()
+    [refusal] = [entry for entry in logs if "reason" in entry]
+    assert ("any key of its keystore" in refusal.get("hint", "")) == (presented != "none")

@@ -29,14 +29,16 @@ _KEYWORDS = {
 """The attributes that have a short name in RFC 2253, by their object identifiers."""
 _EXPLICIT_VERSION = 0xA0
 """The tag of a certificate's version in DER, which may be left out."""
+_OTHER_CA = "it is not signed by a trusted CA"
+_SELF_SIGNED = "it is self-signed"
 _FAULTS = {
-    2: "it is not signed by a trusted CA",
+    2: _OTHER_CA,
     9: "it is not valid yet",
     10: "it has expired",
-    18: "it is self-signed",
-    19: "it is not signed by a trusted CA",
-    20: "it is not signed by a trusted CA",
-    21: "it is not signed by a trusted CA",
+    18: _SELF_SIGNED,
+    19: _OTHER_CA,
+    20: _OTHER_CA,
+    21: _OTHER_CA,
     26: "its extended key usage does not allow this: a node certificate needs serverAuth and clientAuth",
     66: "its key is too small: it needs RSA with 2048 bits or more, or P-256",
     67: "the key of its CA is too small: it needs RSA with 2048 bits or more, or P-256",
@@ -211,6 +213,11 @@ def _address(name: str) -> str | None:
         return str(ipaddress.ip_address(name.strip()))
     except ValueError:
         return None
+
+
+def is_from_other_ca(explanation: str) -> bool:
+    """Whether `explain_tls_error` has found that no trusted CA has signed the other side's certificate."""
+    return explanation.endswith((_OTHER_CA, _SELF_SIGNED))
 
 
 def explain_tls_error(exc: OSError) -> str:
