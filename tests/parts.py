@@ -23,7 +23,7 @@ PARTS = {
     "clients": (
         "tests/lab/broker/",
         "tests/ops/command_config/",
-        *_real("init"),
+        *_real("init same_users"),
         *_real("clients groups listener_names lockouts policies recommended_configuration secure_cluster security"),
     ),
     "brokers": _real("broker_configs broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"),
@@ -38,7 +38,7 @@ PARTS = {
         "tests/ops/setup/",
         *_real("check follow formatted from_kafka kraft_version migration moves same_answers shared_directory voters"),
     ),
-    "companies": _real("company_combined company_id company_kerberos company_tls company_tokens"),
+    "companies": _real("company_acls company_combined company_id company_kerberos company_tls company_tokens"),
     "restores": _real("backups empty_cluster restored_controllers restores way_back"),
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),

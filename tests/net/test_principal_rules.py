@@ -33,7 +33,7 @@ def test_text_after_an_empty_match_stays_in_the_name_as_in_java() -> None:
 
 @pytest.mark.parametrize(
     "rules",
-    ["", "cn", "DEFAULTS", "RULE:a/b", "RULE:a/b/X", "RULE:(/b/", "RULE:\\p{L}/b/", "RULE:[a&&[^b]]/b/", "RULE:a/$/"],
+    ["", "cn", "DEFAULTS", "RULE:a/b", "RULE:a/b/X", "RULE:(/b/", "RULE:\\p{IsLatin}/b/", "RULE:[a&&]/b/", "RULE:a/$/"],
 )
 def test_a_rule_that_could_name_somebody_else_than_kafka_does_is_refused(rules: str) -> None:
     with pytest.raises(ValueError, match="write"):

@@ -16,7 +16,8 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from yakt.net.principal_rules import compile_java, in_case, java_template, replace_all
+from yakt.net.java_regex.pattern import JavaPattern, UncertainError, compile_java
+from yakt.net.principal_rules import in_case
 
 _RULE = re.compile(
     r"""RULE:\[ (?P<count>[0-9]{1,9}) : (?P<format>[^\]]*) \]
@@ -32,22 +33,23 @@ _PRINCIPAL = re.compile(r"(?P<name>[^/@\\]*(?:/[^/@\\]*)?)@(?P<realm>[^/@\\]+)")
 class _Rule(NamedTuple):
     component_count: int
     format: str
-    condition: re.Pattern[str] | None
-    old: re.Pattern[str] | None
+    condition: JavaPattern | None
+    old: JavaPattern | None
     new: str
     replaces_all: bool
     case: str
 
     def apply(self, realm: str, components: list[str]) -> str | None:
-        """The result of this rule; None if the rule does not apply."""
+        """The result of this rule; None if the rule does not apply. Raises UncertainError."""
         if len(components) != self.component_count:
             return None
         parameters = [realm, *components]
         text = _PARAMETER.sub(lambda found: parameters[int(found[1])], self.format)
-        if self.condition is not None and not self.condition.fullmatch(text):
+        if self.condition is not None and not self.condition.matches(text):
             return None
         if self.old is not None:
-            text = replace_all(self.old, self.new, text) if self.replaces_all else self.old.sub(self.new, text, 1)
+            replace = self.old.replace_all if self.replaces_all else self.old.replace_first
+            text = replace(self.new, text)
         return in_case(text, self.case)
 
 
@@ -64,7 +66,10 @@ def user_of(rules: str, principal: str, default_realm: str) -> str:
     components = parts["name"].split("/")
     by_default = components[0] if parts["realm"] == default_realm else None
     for rule in _parse(rules):
-        user = by_default if rule is None else rule.apply(parts["realm"], components)
+        try:
+            user = by_default if rule is None else rule.apply(parts["realm"], components)
+        except UncertainError:
+            return ""  # A later rule could name another user than Kafka does.
         if user is not None:
             return "" if "/" in user or "@" in user else user
     return ""
@@ -91,10 +96,9 @@ def _parse_rule(text: str) -> _Rule:
     return _Rule(count, found["format"], condition, old, new, bool(found["everywhere"]), found["case"])
 
 
-def _replacement(text: str, pattern: re.Pattern[str]) -> str:
+def _replacement(text: str, pattern: JavaPattern) -> str:
     """Java refuses a group that the pattern lacks, and a final backslash. The rules for certificates do not."""
     without_escapes = re.sub(r"\\.", " ", text)
-    lacks_group = any(int(digit) > pattern.groups for digit in re.findall(r"\$([0-9])", without_escapes))
-    if lacks_group or "\\" in without_escapes:
+    if pattern.count_missing_groups(text) or "\\" in without_escapes:
         raise ValueError(f"the replacement {text[:80]} has a $ or \\ that refers to nothing: write \\$ or \\\\")
-    return java_template(text, pattern)
+    return pattern.template(text)
