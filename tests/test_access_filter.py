@@ -311,3 +311,28 @@ async def test_refused_logins_are_in_the_metrics(node: Closed) -> None:
     with pytest.raises(RefusedError):
         await node.server.service.authenticate("nobody", "wrong", "10.0.0.1:5")
     assert 'yakt_logins_refused_total{reason="unknown_user"} 1.0' in (await node.http("monitor", "GET", "/metrics"))[1]
+
+
+async def test_with_ignore_acls_no_acl_restricts_a_user_at_any_listener(node: Closed) -> None:
+    node.apply(AccessRules(frozenset(), ignore_acls=True))
+    for resource in ("cluster/", "topic/*"):
+        await node.ok("a", f"ACL ADD {resource} principal=User:* operation=ALL permission=DENY")
+
+    assert len((await node.ok("b", "TOPIC LIST")).rows) == 2
+    await node.ok("b", "TOPIC DELETE t override-policy=true")
+    assert (await node.http("b", "GET", "/metrics"))[0] == 200
+    describe = cluster.DescribeClusterRequest(endpoint_type=2)
+    assert (await node.kafka("b", apis.DESCRIBE_CLUSTER, describe)).error_code == 0
+    await node.ok("b", "ACL DELETE cluster/ principal=User:* permission=DENY")
+
+
+async def test_with_ignore_acls_a_login_is_still_needed(node: Closed) -> None:
+    node.apply(AccessRules(frozenset(), allow_without_acl=True, ignore_acls=True))
+    assert getattr(await node.server.service.submit(parse("TOPIC LIST")), "code", "OK") == "UNAUTHENTICATED"
+
+    ended = msgspec.structs.replace(parse("TOPIC LIST"), origin=Origin(principal="User:b", login=b"former"))
+    assert getattr(await node.server.service.submit(ended), "code", "OK") == "UNAUTHENTICATED"
+
+    stranger = await node.server.connect()
+    describe = cluster.DescribeClusterRequest(endpoint_type=2)
+    assert (await stranger.ask(apis.DESCRIBE_CLUSTER, 1, describe)).error_code == 31

@@ -13,8 +13,8 @@ FOR_BROKER = "ACL ADD cluster/ principal=User:broker operation=ALL"
 LOCKED_OUT = "leaves running brokers without CLUSTER_ACTION"
 
 
-def running(*super_users):
-    cluster = Cluster(attrs.evolve(SETTINGS, requires_login=True, super_users=frozenset(super_users)))
+def running(*super_users, **settings):
+    cluster = Cluster(attrs.evolve(SETTINGS, requires_login=True, super_users=frozenset(super_users), **settings))
     run(cluster, "SCRAM SET broker password=old", "SCRAM SET alice password=old")
     register(cluster, 11, (Uuid(b"d" * 16),))
     run(cluster, "BROKER HEARTBEAT 11", principal="User:broker")
@@ -47,3 +47,13 @@ def test_a_new_leader_warns_before_it_knows_the_brokers_user():
     cluster = running()
     cluster.lead()
     assert "cannot reconnect" in run(cluster, "SCRAM SET broker password=new")
+
+
+def test_with_ignore_acls_a_warning_says_that_the_harm_comes_later():
+    cluster = running(ignores_acls=True)
+    now, _, later = run(cluster, FOR_ADMIN).partition("only where ACLs are enforced")
+    assert "applies no ACL" in now
+    assert LOCKED_OUT in later
+    assert run(cluster, GRANT).endswith("applies no ACL to users who have logged in.")
+    assert run(cluster, FOR_ADMIN.replace("ADD", "DELETE")) == ""
+    assert "only where ACLs are enforced" in run(cluster, GRANT.replace("ADD", "DELETE"))

@@ -345,3 +345,21 @@ async def test_a_waiting_describe_cluster_is_refused_once_its_permission_is_revo
         nursery.start_soon(revoke)
         answer = await client.ask(apis.DESCRIBE_CLUSTER, 1, cluster.DescribeClusterRequest(endpoint_type=2))
         assert (answer.error_code, answer.cluster_id) == (31, "")
+
+
+NEED_NO_ACL = (apis.RENEW_DELEGATION_TOKEN, apis.EXPIRE_DELEGATION_TOKEN)
+
+
+@pytest.mark.parametrize(
+    "api", [api for api in APIS.values() if api.is_forwardable and api not in NEED_NO_ACL], ids=lambda api: api.name
+)
+async def test_ignore_acls_admits_a_brokers_users_but_not_its_anonymous_clients(server: KafkaServer, api: Api) -> None:
+    server.authorizer = Authorizer(AccessRules(frozenset(), ignore_acls=True), is_required=True)
+    client = await server.connect(principal="User:broker")
+    request = (api, api.max_version, sample(api.request, api.max_version))
+    refusals = {29, 30, 31, 65}
+
+    of_anonymous = error_codes(await client.forward("ANONYMOUS", *request))
+    assert of_anonymous
+    assert of_anonymous <= refusals
+    assert not error_codes(await client.forward("a", *request)) & refusals

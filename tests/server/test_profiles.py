@@ -29,6 +29,7 @@ CHANGES = {
     'access = { required = true, super_users = ["User:admin"] }': {"requires_login": True},
     'access.super_users = ["User:admin", "User:ANONYMOUS"]': {"has_anonymous_super_user": True},
     "access.allow_without_acl = true": {"allows_without_acl": True},
+    "access.ignore_acls = true": {"ignores_acls": True},
     "[http]": {"has_metrics": True},
     "controller.default_replication = 2": {"default_replication": 2},
     "controller.unclean_leader_election = true": {"allows_unclean_elections": True},

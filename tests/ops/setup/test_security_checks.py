@@ -216,18 +216,80 @@ def test_a_listener_that_only_brokers_reach_can_be_accepted_without_a_new_super_
         (MTLS, "required = true", "required = false", "set required = true"),
         ("", "required = false", "required = true", "set required = false"),
         (SECURED, "acl = false", "acl = true", "set allow_without_acl = false"),
+        (SECURED, "[access]", "[access]\nignore_acls = true", "set ignore_acls = false"),
         (SECURED, "CN=node", "other", "add User:CN=node to"),
         (SECURED, "SASL_SSL", "SASL_PLAINTEXT", 'set protocol = "SASL_SSL"'),
         (MTLS, "[tls]", '[tls]\nprincipal = "cn"', "differs from ssl.principal"),
         (SECURED, "tls = false", "", "yakt could not reach the node"),
     ],
-    ids=range(7),
+    ids=range(8),
 )
 def test_the_file_of_the_node_is_judged_as_it_is_now(machine, check, properties, old, new, words):
     check(properties, 0)
     file = Path("node3001.toml")
     file.write_text(file.read_text().replace(old, new))
     assert words in machine.check(5)
+
+
+@pytest.mark.parametrize(
+    ("properties", "records", "status", "is_written"),
+    [
+        pytest.param(SASL + LOGIN, [], 0, True, id="passwords"),
+        pytest.param(MTLS, [], 0, True, id="certificates"),
+        pytest.param(f"{MTLS}{SUPER}authorizer.class.name=\n", [], 0, True, id="empty authorizer"),
+        pytest.param(SSL, [], 0, False, id="no login"),
+        pytest.param(SECURED + OPEN, [], 0, False, id="authorizer"),
+        pytest.param(MTLS + SUPER, [], 5, False, id="super users"),
+        pytest.param(MTLS + "authorizer.class.name=${env:A}\n", [], 5, False, id="provider"),
+        pytest.param(MTLS, [acl()], 5, False, id="ACLs"),
+    ],
+)
+def test_acls_are_ignored_only_without_any_sign_of_an_authorizer(
+    machine, check, properties, records, status, is_written
+):
+    machine.log(ADMIN, *records)
+    assert "ignore_acls" not in check(properties, status)
+    assert ("ignore_acls" in Path("node3001.toml").read_text()) == is_written
+
+
+def test_acls_are_not_ignored_if_the_log_was_not_read(machine, stores):
+    machine.translate(f"{stores}{MTLS}log.dirs=elsewhere\n")
+    [file] = Path().glob("*.toml")
+    assert "required = true" in file.read_text()
+    assert "ignore_acls" not in file.read_text()
+
+
+def test_a_file_that_a_first_acl_would_close_passes_with_a_warning(machine, check):
+    check(MTLS, 0)
+    file = Path("node3001.toml")
+    file.write_text(file.read_text().replace("ignore_acls = true", ""))
+    assert "set ignore_acls = true in [access]" in machine.check(0)
+
+
+def test_ignore_acls_is_an_obstacle_once_the_log_has_acls(machine, check):
+    with_log(Path("data"), 1, ADMIN)
+    write_quorum_state()
+    check(f"{MTLS}process.roles=controller\n", 0)
+    file = Path("node1.toml")
+    file.write_text(file.read_text().replace("allow_without_acl = true", ""))
+    with_log(Path("data"), 1, acl())
+    assert "ACLs that would not be enforced" in machine.check(5)
+
+
+@pytest.mark.parametrize(
+    ("properties", "asks"),
+    [
+        ("ssl.client.auth=required\n", False),
+        (SSL, False),
+        (f"{SECURED}ssl.client.auth=required\n", False),
+        (MTLS, True),
+        (f"{SSL}ssl.client.auth=requested\n", True),
+        (f"{SECURED}listener.name.ctrl.ssl.client.auth=requested\n", True),
+    ],
+    ids=range(6),
+)
+def test_keys_from_other_cas_have_a_warning_only_if_brokers_are_asked_for_certificates(check, properties, asks):
+    assert ("keytool -list" in check(properties, 0)) == asks
 
 
 def test_all_warnings_of_the_ordinary_check_are_shown(machine, check):

@@ -21,7 +21,7 @@ def administrator(rules: AccessRules, image: MetadataImage) -> str:
     """A user who has a password and may save a backup, or else the user who should get a password."""
     super_users = sorted(name.removeprefix("User:") for name in rules.super_users if name.startswith("User:"))
     # Where no ACL is needed, any application could save a backup, but the operator need not know its password.
-    only_by_acl = replace(rules, allow_without_acl=False)
+    only_by_acl = replace(rules, allow_without_acl=False, ignore_acls=False)
     users = sorted({row.record.name for row in image.scram.rows()})
     appointed = [user for user in users if _may_save_backup(user, only_by_acl, image)]
     for user in (*super_users, "admin", *appointed):

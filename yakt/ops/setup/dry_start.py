@@ -27,6 +27,7 @@ from yakt.server.bootstrap import read_bootstrap
 from yakt.server.damaged_directory import with_advice
 from yakt.server.http_packages import missing_packages_problem
 from yakt.server.listeners import NOT_HERE
+from yakt.server.settings import access_rules
 from yakt.storage import format as fmt
 from yakt.storage.dry_run_files import DryRunFiles
 from yakt.storage.store import open_store
@@ -133,7 +134,8 @@ def start_warnings(config: Config) -> Iterator[str]:
 
     bootstrap = read_bootstrap(config)
     yield from bootstrap.warnings
-    has_formatted_admin = any(f"User:{user.name}" in config.super_users for user in bootstrap.credentials)
+    rules = access_rules(config)
+    has_formatted_admin = any(rules.is_super_user(f"User:{user.name}") for user in bootstrap.credentials)
     if not has_formatted_admin and (lockout := lockout_warning(config)) is not None:
         yield f"unless the cluster has passwords already, {lockout}"
     if config.access.first_password_file is not None:

@@ -49,6 +49,7 @@ def read_server(file: Path) -> KafkaServer:
         brokers=frozenset(broker.id for broker in brokers),
         unfenced_brokers=frozenset(broker.id for broker in brokers if not broker.fenced),
         beside=directory_beside(log_dirs[0], log_dirs),
+        may_have_acls=image is None or len(image.acls) > 0,
     )
     translation.translate(stored)
     return KafkaServer(file, text, translation, stored, image, log_dirs)

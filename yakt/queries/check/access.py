@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 from yakt.image.state import State
 from yakt.metadata import acls
-from yakt.metadata.findings import Finding, Risk
+from yakt.metadata.findings import Finding, NodeProfile, Risk
 from yakt.metadata.printable import printable
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
@@ -18,7 +18,7 @@ from yakt.queries.check.facts import Facts
 PIECE = 500
 _ADVISED_MAX = 3
 _COMMON_NAME_MAX = 64
-_ANYONE = (acls.EVERYBODY, "User:ANONYMOUS")
+_ANYONE = (acls.EVERYBODY, acls.ANONYMOUS)
 _CONTROL_OF_CLUSTER = {acls.OPERATIONS[name] for name in ("ALTER", "ALTER_CONFIGS", "CLUSTER_ACTION")}
 _CONTROL_OF_TOPICS = {acls.OPERATIONS[name] for name in ("READ", "WRITE", "DELETE", "ALTER", "ALTER_CONFIGS")}
 
@@ -32,6 +32,8 @@ class AccessSurvey:
     def __init__(self, state: State, facts: Facts) -> None:
         self._state = state
         self._facts = facts
+        self._has_acl = False
+        self._has_cluster_acl = False
         self._open: list[AccessControlEntryRecord] = []
         self._owned: set[_Prefix] = set()
         self._denied: set[tuple[str, _Prefix]] = set()
@@ -50,6 +52,9 @@ class AccessSurvey:
                 yield
 
     def _note(self, acl: AccessControlEntryRecord) -> None:
+        self._has_acl = True
+        self._has_cluster_acl |= _applies_to_cluster(acl)
+
         prefix = (acl.resource_type, acl.resource_name)
         if acl.permission_type != acls.ALLOW:
             if acl.pattern_type == acls.PREFIXED and acl.operation == acls.ALL and acl.host == acls.WILDCARD:
@@ -76,6 +81,7 @@ class AccessSurvey:
             yield self._overlapping_prefixes()
         if self._facts.sees_settings:
             yield from self._passwords()
+            yield from self._first_acl()
 
     def _open_acls(self) -> Finding:
         resources = sorted({_resource(acl.resource_type, acl.resource_name) for acl in self._open})
@@ -126,6 +132,41 @@ class AccessSurvey:
                 count=len(users),
                 examples=users,
             )
+
+    def _first_acl(self) -> Iterator[Finding]:
+        """Only the active controller knows the brokers' users, so this does not assume that they are super users."""
+        nodes = [node for node, profile in self._facts.profiles.items() if _admits_until_first_acl(profile)]
+        if self._has_cluster_acl or not nodes:
+            return
+
+        advice = (
+            "First list the brokers and yourself in super_users, and restart the nodes one at a time. Then run "
+            "ACL ADD cluster/ principal=User:BROKER operation=CLUSTER_ACTION for each user of the brokers, and add "
+            "what other users need on the cluster."
+        )
+        if not self._has_acl:  # Otherwise, the setting would let users do what an ACL now forbids.
+            advice += " If you want no ACLs, set ignore_acls = true in [access] instead, and restart in the same way."
+        yield Finding(
+            Risk.FIRST_ACL_LOCKS_OUT,
+            "Any user can add the first ACL on the cluster, which excludes all others.",
+            "Unless they are super users, brokers then exit, and administrators cannot delete that ACL.",
+            advice,
+            count=len(nodes),
+            examples=nodes,
+        )
+
+
+def _admits_until_first_acl(profile: NodeProfile) -> bool:
+    """A node that requires no login does not authorize the brokers' own requests."""
+    return profile.requires_login and profile.allows_without_acl and not profile.ignores_acls
+
+
+def _applies_to_cluster(acl: AccessControlEntryRecord) -> bool:
+    if acl.resource_type != acls.CLUSTER_TYPE:
+        return False
+    if acl.pattern_type == acls.PREFIXED:
+        return acls.CLUSTER_NAME.startswith(acl.resource_name)
+    return acl.resource_name in (acls.CLUSTER_NAME, acls.WILDCARD)
 
 
 def _is_sweeping(acl: AccessControlEntryRecord) -> bool:

@@ -10,6 +10,10 @@ from yakt.metadata.recommended import Setting
 from yakt.queries.check.facts import Facts, wanted_replicas
 
 _RESTART = "and restart the nodes one at a time"
+_PREPARE_ACLS = (
+    f"First list the brokers and yourself in super_users, {_RESTART}. Add the ACLs that brokers and users need."
+)
+"""Super users come first, because the first ACL on the cluster excludes everybody else, including whoever adds it."""
 
 
 def findings(state: State, facts: Facts) -> Iterator[Finding]:
@@ -72,13 +76,7 @@ def _access(nodes: Mapping[int, NodeProfile]) -> Iterator[Finding]:
         "Others can read the traffic, and at [peer] act as a node.",
         'Follow "Enable TLS on a running cluster" in docs/security.md, or let unused ports listen on 127.0.0.1.',
     )
-    yield from _about(
-        [node for node, profile in nodes.items() if not profile.requires_login],
-        Risk.ACLS_NOT_ENFORCED,
-        "ports that ignore ACLs",
-        "Any client there can delete topics, and without super_users so can any client of a broker.",
-        require_logins,
-    )
+    yield from _unenforced_acls(nodes, require_logins)
     # Even a node that requires logins accepts this principal in the requests that brokers forward.
     yield from _about(
         [node for node, profile in nodes.items() if profile.has_anonymous_super_user],
@@ -92,8 +90,28 @@ def _access(nodes: Mapping[int, NodeProfile]) -> Iterator[Finding]:
         Risk.ALLOWED_WITHOUT_ACL,
         "allow_without_acl",
         "Every user may do everything with a resource that has no ACL.",
-        f"First add the ACLs that brokers and users need. Then set allow_without_acl = false in [access], {_RESTART}.",
+        f"{_PREPARE_ACLS} Then set allow_without_acl = false in [access], {_RESTART}.",
     )
+
+
+def _unenforced_acls(nodes: Mapping[int, NodeProfile], require_logins: str) -> Iterator[Finding]:
+    """One finding for both causes, because a report has each code only once."""
+    without_login = {node for node, profile in nodes.items() if not profile.requires_login}
+    ignoring = {node for node, profile in nodes.items() if profile.ignores_acls}
+
+    consequences = []
+    advice = []
+    if without_login:
+        consequences.append(
+            "Any client there can delete topics, and without super_users so can any client of a broker."
+        )
+        advice.append(require_logins)
+    if ignoring:
+        consequences.append("With ignore_acls, every user who has logged in may do everything.")
+        advice.append(f"{_PREPARE_ACLS} Then set ignore_acls = false in [access], {_RESTART}.")
+
+    affected = sorted(without_login | ignoring)
+    return _about(affected, Risk.ACLS_NOT_ENFORCED, "ports that ignore ACLs", " ".join(consequences), " ".join(advice))
 
 
 def _operation(nodes: Mapping[int, NodeProfile], replicas: int) -> Iterator[Finding]:
