@@ -281,6 +281,22 @@ async def test_nothing_is_written_while_the_directory_is_moved_and_a_stopping_no
         await nodes.check_after_a_crash()
 
 
+async def test_an_empty_directory_at_the_path_is_not_reported_as_a_full_disk(tmp_path):
+    async with running(tmp_path) as nodes:
+        follower, witness = (node for node in nodes.all if node is not nodes.leader)
+        for node in (follower, nodes.leader):
+            data = node.config.node.data
+            data.rename(tmp_path / "hidden")
+            data.mkdir()
+            of_witness = await health(witness, ready=True, tolerates=0, reason="hidden by a mount")
+            own = await health(node, ready=False, reason="undo that mount")
+            assert "disk_full" not in of_witness["codes"] + own["codes"]
+            assert "no free space" not in node.log_path.read_text()
+
+            (tmp_path / "hidden").rename(data)
+            await health(node, ready=True, tolerates=1)
+
+
 async def test_the_advised_backup_saves_a_node_whose_whole_directory_was_deleted(tmp_path):
     async with running(tmp_path, 1) as nodes:
         node, backup = nodes.leader, tmp_path / "backup"

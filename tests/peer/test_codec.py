@@ -124,6 +124,10 @@ SAMPLES: dict[str, tuple[PeerApi, PeerMessage]] = {
         PeerApi.FETCH,
         FetchRequest(key(2), Epoch(3), Offset(10), Epoch(3), max_wait_ms=150, max_bytes=1_048_576, lacks_room=True),
     ),
+    "Fetch request, displaced": (
+        PeerApi.FETCH,
+        FetchRequest(key(2), Epoch(3), Offset(10), Epoch(3), 150, 1_048_576, lacks_room=True, is_displaced=True),
+    ),
     "Fetch response": (
         PeerApi.FETCH,
         FetchResponse(

@@ -175,6 +175,7 @@ FETCH_REQUEST = struct_of(
     abstains=field(BOOL, tag=2),
     lacks_room=field(BOOL, tag=3),
     mark=field(INT64, tag=4),
+    is_displaced=field(BOOL, tag=5),
 )
 FETCH_RESPONSE = struct_of(
     FetchResponse,

@@ -352,8 +352,9 @@ class RaftCore:
                 quorum.distances.on_measured(effects.now, peer, seconds)
             case ProbeStarted():
                 quorum.pace.is_probing = True
-            case RoomChanged(has_room=has_room):
+            case RoomChanged(has_room=has_room, is_displaced=is_displaced):
                 quorum.lacks_room = not has_room
+                quorum.is_displaced = is_displaced
             case FileChanged(voters=voters):
                 quorum.trust.on_file_changed(voters)
             case Blocked(seconds=seconds):

@@ -109,9 +109,13 @@ class ProbeStarted(msgspec.Struct, frozen=True):
 
 
 class RoomChanged(msgspec.Struct, frozen=True):
-    """The disk has run out of space for a vote and new records, or has space again."""
+    """The disk has run out of space for a vote and new records, or has space again.
+
+    `is_displaced`: the cause is no full disk, but that the configured path no longer leads to the data directory.
+    """
 
     has_room: bool
+    is_displaced: bool = False
 
 
 class FileChanged(msgspec.Struct, frozen=True):

@@ -93,6 +93,7 @@ def _request(quorum: Quorum, role: Follower | Unattached, max_wait_ms: int, stat
         state=state,
         unlinked=quorum.unlinked,
         lacks_room=quorum.lacks_room,
+        is_displaced=quorum.is_displaced,
         mark=quorum.log.marks.get(end.epoch, 0),
         abstains=voters.includes_me and not quorum.trust.may_vote,
     )
@@ -511,6 +512,7 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
         progress.unlinked = request.unlinked
         progress.abstains = request.abstains
         progress.lacks_room = request.lacks_room
+        progress.is_displaced = request.is_displaced
     if request.state is not READY:
         _on_keep_alive(quorum, effects, leader, source, request, correlation, progress)
         return

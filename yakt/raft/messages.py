@@ -137,9 +137,10 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     has records, or a high watermark above `high_watermark` (KIP-1166; None: a new high watermark is no reason to
     respond). `read_round` is the last one received from this leader (0: none).
 
-    The last five fields are YAKt's own. Four of them tell the leader how many voters it can count on. `unlinked` are
+    The last six fields are YAKt's own. Five of them tell the leader how many voters it can count on. `unlinked` are
     the voters that the sender has no connection to. `abstains`: the sender would not vote, because a voter knows it by
-    another disk. `lacks_room`: its disk is full. `mark` is that of `last_fetched_epoch` (see `yakt.raft.log`), or 0.
+    another disk. `lacks_room`: its disk is full or, with `is_displaced`, its data directory has left its path.
+    `mark` is that of `last_fetched_epoch` (see `yakt.raft.log`), or 0.
     """
 
     replica: ReplicaKey | None
@@ -156,6 +157,7 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     abstains: bool = False
     lacks_room: bool = False
     mark: int = 0
+    is_displaced: bool = False
 
 
 @final

@@ -170,7 +170,8 @@ class ReplicaProgress:
     unlinked: tuple[NodeId, ...] = ()
     abstains: bool = False
     lacks_room: bool = False
-    """`lacks_room` and the three fields before it are copied from the replica's last Fetch."""
+    is_displaced: bool = False
+    """`is_displaced` and the four fields before it are copied from the replica's last Fetch."""
 
 
 class ParkedFetch(msgspec.Struct):

@@ -25,6 +25,8 @@ class Trouble(StrEnum):
 
     DISK_HANGS = auto()
     NO_ROOM = auto()
+    DISPLACED = auto()
+    """The configured path no longer leads to the replica's data directory."""
     BEHIND = auto()
     """The replica has not had the whole log for three fetch timeouts."""
     REFUSES = auto()
@@ -67,6 +69,7 @@ class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
     damaged_snapshot: OffsetAndEpoch | None = None  # a corrupt snapshot from the leader of this epoch
     disk_hangs: bool = False
     lacks_room: bool = False
+    is_displaced: bool = False
     stepped_down_in: Epoch | None = None  # the last epoch in which this node resigned because its disk was slow
 
 
@@ -161,6 +164,7 @@ def _verdicts(quorum: Quorum, now: Instant) -> Verdicts:
         damaged_snapshot=damaged.snapshot_id if damaged is not None and damaged.epoch == quorum.epoch else None,
         disk_hangs=quorum.disk_hangs(now),
         lacks_room=quorum.lacks_room,
+        is_displaced=quorum.is_displaced,
         stepped_down_in=quorum.stepped_down_in,
     )
 
@@ -174,7 +178,7 @@ def _voter(quorum: Quorum, leader: Leader | None, voter: NodeId, now: Instant) -
     key = quorum.voters.key(voter)
     directory_id = None if key is None else key.directory_id
     if voter == quorum.me.id:
-        trouble = Trouble.DISK_HANGS if quorum.disk_hangs(now) else Trouble.NO_ROOM if quorum.lacks_room else None
+        trouble = _own_trouble(quorum, now)
         return ReplicaStatistics(voter, directory_id, quorum.log.flushed_end, now, now, trouble=trouble)
     progress = None if leader is None else leader.followers.get(voter)
     if progress is None:
@@ -186,11 +190,21 @@ def _voter(quorum: Quorum, leader: Leader | None, voter: NodeId, now: Instant) -
     )
 
 
+def _own_trouble(quorum: Quorum, now: Instant) -> Trouble | None:
+    if quorum.disk_hangs(now):
+        return Trouble.DISK_HANGS
+    if quorum.is_displaced:
+        return Trouble.DISPLACED
+    return Trouble.NO_ROOM if quorum.lacks_room else None
+
+
 def _trouble(quorum: Quorum, voter: NodeId, progress: ReplicaProgress, now: Instant) -> Trouble | None:
     if progress.state is FetcherState.REFUSING:
         return Trouble.REFUSES
     if progress.state is FetcherState.DISK_HANGS:
         return Trouble.DISK_HANGS
+    if progress.is_displaced:
+        return Trouble.DISPLACED
     if progress.lacks_room:
         return Trouble.NO_ROOM
     if progress.abstains:

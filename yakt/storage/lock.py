@@ -14,7 +14,7 @@ from pathlib import Path
 
 from yakt.errors import StorageError
 
-MOVED = "the data directory was moved, deleted or unmounted: put it back"
+MOVED = "the data directory was moved, deleted, unmounted or hidden by a mount: put it back, or undo that mount"
 
 
 class DirectoryInUseError(StorageError):

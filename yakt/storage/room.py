@@ -5,6 +5,7 @@ the next election.
 """
 
 from yakt.storage.disk import FileSystem, Space
+from yakt.storage.lock import MOVED
 
 FREE_BYTES_MIN = 128 << 10
 RESERVE_BYTES = 64 << 20
@@ -27,15 +28,22 @@ def can_spare(space: Space, size: int) -> bool:
 
 
 def why_no_room(files: FileSystem) -> str | None:
-    """Return why the node could not store a vote and records now, or None.
+    """Return why the node could not store a vote and records now, or None. MOVED says nothing about space.
 
     This function blocks, and may run in any thread. Raises StorageError if another data directory has the path.
     """
+    failure = None
     try:
-        space = files.space()
-        if space.total_bytes and space.free_bytes < FREE_BYTES_MIN:
-            return f"{space.free_bytes} bytes are free"
         files.try_new_file(_BLOCK)  # Only a new file shows that inodes or a quota are used up.
     except OSError as exc:
-        return f"a new file cannot be written: {exc.strerror}"
-    return None
+        if exc.strerror == MOVED:
+            return MOVED  # The free space at the path may be that of another disk.
+        failure = f"a new file cannot be written: {exc.strerror}"
+
+    try:
+        space = files.space()
+    except OSError as exc:
+        return failure or f"the free space is unknown: {exc.strerror}"
+    if space.total_bytes and space.free_bytes < FREE_BYTES_MIN:
+        return f"{space.free_bytes} bytes are free"
+    return failure

@@ -193,7 +193,8 @@ class Explainer:
                 ReasonCode.DISKS_LOST,
                 f"{need}, and {sorted(replaced)} no longer have the data directories that the quorum knows for them; "
                 f"{stopped}bring those directories back. If most disks are lost, the quorum loss is permanent: use "
-                "yakt recover on a surviving node",
+                "yakt recover on a surviving node, which deletes the partitions that its log lacks. If a broker's "
+                "metadata log is more recent, restore from that instead",
             )
         if me in replaced and not statistics.are_voters_in_log:
             return Reason(
@@ -201,7 +202,8 @@ class Explainer:
                 f"{need}; this node has lost its vote, and cannot tell which other nodes have lost theirs: run HEALTH "
                 "on a node that kept its disk. If a backup was restored twice, a node of the earlier restore knows "
                 "this node by another directory id: stop all nodes, use yakt recover on the one whose metadata you "
-                "want, and start the others with empty data directories",
+                "want, and start the others with empty data directories, which deletes the partitions that only they "
+                "know",
             )
         return None
 
@@ -373,6 +375,9 @@ def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] |
     if verdicts.disk_hangs:
         text = f"the disk of this node, {me}, does not finish a sync: check the kernel log (dmesg)"
         found.append(Reason(ReasonCode.DISK_HANGS, text))
+    if verdicts.is_displaced:
+        return found  # The scrubber reports that, and `disk_bytes` may be those of another disk.
+
     total, free = disk_bytes or (0, 0)
     newest = store.newest_snapshot
     if verdicts.lacks_room:
