@@ -66,6 +66,7 @@ groups:
           description: >-
             An old node has returned after a restore or a recovery, or a restored one reaches this cluster. Clients of the
             wrong side see stale data. `yakt health` names the nodes. Stop those of the lineage that you do not want.
+            That deletes the brokers' partitions that only this lineage knows.
 
       - alert: YaktBrokerOtherLineage
         expr: max by (job, broker) (yakt_foreign_broker) > 0
@@ -73,8 +74,9 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: broker {{ $labels.broker }} is refused: it has metadata that this cluster never committed."
           description: >-
-            If the nodes run on empty or wrong disks, stop them and bring the real disks back, or restore from the broker's
-            metadata log. Empty the broker only if it is a leftover of an earlier cluster. `yakt health` has the details.
+            If the nodes run on empty, old or wrong disks, stop them and bring the real disks back, or restore from the most
+            recent metadata log of a refused broker. Emptying the broker, or moving its metadata log away, deletes partitions.
+            `yakt health` has the details.
 
       - alert: YaktVoterFileUnsafe
         expr: max by (job, voter) (yakt_quorum_voter_file_unsafe) > 0

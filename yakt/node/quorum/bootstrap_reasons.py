@@ -27,7 +27,8 @@ def describe(obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], m
                 f"this node has no log, and waits to join the cluster that it has found on {names}: HEALTH on node "
                 f"{obstacle.nodes[0]} says why that cluster has no leader. If it does have one, this node is stuck in "
                 "the epoch of another bootstrap: stop this node, move its data directory away, and start it. To "
-                "give up that cluster's metadata for an empty cluster, do that on the nodes that have a log",
+                "give up that cluster's metadata for an empty cluster, which deletes the brokers' partitions, do that "
+                "on the nodes that have a log",
             )
         case Cause.NO_ANSWER:
             return Reason(
@@ -63,5 +64,5 @@ def own_log_missing(machine_record: str) -> Reason:
         "this machine has had a log of this cluster, but the data directory has none: check that its disk is mounted. "
         "This node joins the other nodes if they have a log, but does not bootstrap an empty cluster. If most disks "
         "are lost, use `yakt recover` or `yakt snapshot restore`. Only to start an empty cluster on purpose, which "
-        f"gives up the brokers' partitions, delete {machine_record} and do the same on the other nodes",
+        f"deletes the brokers' partitions, delete {machine_record} and do the same on the other nodes",
     )

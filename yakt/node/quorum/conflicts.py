@@ -11,6 +11,8 @@ from yakt.node.replica.unsafe_files import PeerAddress, unsafe_files
 from yakt.raft.statistics import Statistics
 from yakt.raft.trust.rules import DiskStatus, is_repair, is_unsafe_file
 
+_COST_OF_CHOICE = "Giving up a side deletes the brokers' partitions that only that side knows"
+
 
 def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: str = "") -> list[Reason]:
     """One reason for each conflict. `file` is the path of this node's configuration, if that is known."""
@@ -30,7 +32,7 @@ def _second_restore(me: NodeId) -> Reason:
         "others, stop this node, move its data directory away, list all voters in its `voters` setting, start it, "
         f"and run QUORUM ENSURE id={me}. To keep this node's data instead, stop all nodes, delete yakt.given-way in "
         "its data directory, and start only this node. Either way, the writes that only the other side acknowledged "
-        "are lost",
+        f"are lost. {_COST_OF_CHOICE}",
     )
 
 
@@ -44,7 +46,7 @@ def _second_cluster(node: Statistics) -> Reason:
         "`yakt open DIRECTORY` shows the metadata of each. Keeping the new cluster gives up "
         f"{_records_of_earlier_cluster(node)}: stop the others and restart this node. Joining the others gives up "
         f"this node's {node.log_end_offset} records: stop this node, list all voters in its `voters` setting, move "
-        f"its data directory away, start it, and run QUORUM REPLACE id={me}",
+        f"its data directory away, start it, and run QUORUM REPLACE id={me}. {_COST_OF_CHOICE}",
     )
 
 
@@ -73,7 +75,7 @@ def _of_lineages(node: Statistics) -> Iterator[Reason]:
             f"({_name(node.verdicts.lineage_id)}), which happens after a restore, a recovery, or the bootstrap of a "
             f"new cluster. {state}. Stop the nodes of the lineage that you do not want; `yakt open DIRECTORY` shows a "
             "node's metadata. If they are meant to be voters of this cluster, move their data directories away, "
-            "start them, and make each a voter with QUORUM ENSURE id=ID",
+            f"start them, and make each a voter with QUORUM ENSURE id=ID. {_COST_OF_CHOICE}",
         )
 
 
@@ -96,7 +98,7 @@ def _of_leaders(node: Statistics) -> Iterator[Reason]:
             "restored, and this data directory may have the only copy. `yakt log` shows the records. To discard "
             f"them, move the directory away, start node {me}, and run QUORUM REPLACE id={me}. To keep them, stop all "
             "nodes, and run yakt recover on this directory, which discards what the others have committed since. "
-            "Only one of the two logs can be kept",
+            f"Only one of the two logs can be kept. {_COST_OF_CHOICE}",
         )
     for other in (peer.key.id for peer in node.verdicts.other_disks if peer.claimed_epoch >= 0):
         # Only a leader can replace a voter. If none can be elected, that directory may be the one to recover from.

@@ -260,7 +260,13 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         f"  high watermark  {committed} or higher when it was last known",
     ]
     if survivor.is_only_voter:
-        return [*lines, f"Node {me} is already the only voter: there is nothing to do."]
+        return [
+            *lines,
+            f"Node {me} is already the only voter: there is nothing to do.",
+            "If it refuses a broker (broker_other_lineage) because this directory is an old copy, bring the real one "
+            "back. If that is gone, move this one away, and restore from the refused broker whose log ends last: "
+            "yakt snapshot restore DIRECTORY --config CONFIGURATION --one-node",
+        ]
     others = ", ".join(str(voter) for voter in survivor.voters if voter != me)
     lines.append("")
     if survivor.has_given_way:
@@ -282,7 +288,8 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         "know of this change: a majority of them would elect its own leader (split brain), and brokers and clients "
         "would write to two clusters with the same name.",
         f"- If the log of a Kafka broker ends after offset {end}, the brokers can lose acknowledged records: they "
-        "would be given outdated leaders and replicas. yakt snapshot verify DIRECTORY shows where a log ends. If one "
+        "would be given outdated leaders and replicas, and a broker deletes the partitions that this log lacks. "
+        "yakt snapshot verify DIRECTORY shows where a log ends. If one "
         "ends later, restore from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION --one-node",
         "",
     ]
