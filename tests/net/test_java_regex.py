@@ -48,7 +48,9 @@ def test_the_patterns_of_earlier_releases_stay_accepted(pattern):
     assert mapped_name(f"RULE:{pattern}/$1/", "CN=al,O=x") == "al"
 
 
-@pytest.mark.parametrize(("pattern", "name"), [(r"admin\b.*", "adminé"), (r"a\R", "a\r\n"), (".*?", "😀")])
+@pytest.mark.parametrize(
+    ("pattern", "name"), [(r"admin\b.*", "adminé"), (r"a\R", "a\r\n"), ("^.*?", "😀"), (r"\B", "a😀")]
+)
 def test_no_later_rule_applies_if_the_result_in_java_is_not_known(pattern, name):
     assert mapped_name(f"RULE:{pattern}/admin/,DEFAULT", name) == ""
     assert user_of(f"RULE:[1:$1]s/{pattern}/admin/g,DEFAULT", f"{name}@HOME", "HOME") == ""

@@ -10,6 +10,7 @@ WORD_BOUNDARY = r"\b"
 _NAME = "[A-Za-z][A-Za-z0-9]*"
 _TERMINATORS = r"\n\r\x85\u2028\u2029"
 _NOT_INSIDE_CRLF = r"(?!(?<=\r)\n)"
+_TWO_UTF_16_UNITS = r"[^\x00-\uffff]"
 _COUNTS = {"?": (0, 1), "*": (0, None), "+": (1, None)}
 
 
@@ -28,6 +29,8 @@ class Parser:
         self._reader.expect(r"\Z", "a ) closes no group")
         if unreliable := self._referenced & whole.unreliable:
             raise NoTranslationError(f"Java may give group {min(unreliable)} the text of a failed attempt")
+        if whole.is_empty_early and not whole.source.startswith(r"\A"):
+            self._reader.uncertain.add(_TWO_UTF_16_UNITS)  # Java may find an empty match between the two.
         return whole
 
     def _alternatives(self) -> Piece:
@@ -123,7 +126,7 @@ class Parser:
             group = self._capturing_group(found[1])
         elif found := reader.take("<?[=!]"):
             if found[0].startswith("<"):  # Java may count UTF-16 units when it looks behind.
-                reader.uncertain.add(r"[^\x00-\uffff]")
+                reader.uncertain.add(_TWO_UTF_16_UNITS)
             group = pieces.lookaround(self._alternatives(), found[0])
         elif reader.take(">"):
             group = pieces.atomic(self._alternatives())
