@@ -1,0 +1,156 @@
+"""Brokers that are added, get another name, or move to another host."""
+
+import re
+import shutil
+import ssl
+import subprocess
+
+import pytest
+
+from tests.support.init_directories import ADMIN, CLUSTER, check_files_agree, edit, files, init, refused
+from yakt.storage.properties import read_properties
+
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("in_cluster")]
+NODES = {1: "n1", 2: "n2", 3: "n3"}
+BROKERS = ("n1", "b2", "b3")
+UNCHANGED = "No file has changed in cluster."
+
+
+def append(hosts, text, name="server.properties"):
+    for host in hosts:
+        with open(CLUSTER / host / name, "a") as file:
+            file.write(f"{text}\n")
+
+
+def properties(host):
+    return read_properties(CLUSTER / host / "server.properties")
+
+
+def names(certificate):
+    return {name for kind, name in ssl._ssl._test_decode_cert(CLUSTER / certificate)["subjectAltName"] if kind != "URI"}
+
+
+def test_a_new_broker_gets_the_shared_edits_and_the_others_are_named_before_it_starts():
+    append(BROKERS, "log.retention.hours=-1\nlog.dirs=/my disk/kafka")
+    append(["b2"], "ssl.truststore.password=hunter2")
+    said = init("--add-brokers b4,b5")
+    assert re.search(r"ssl.truststore.password.*install -d -o kafka '/my disk/kafka'.* format ", said)
+    assert "hunter2" not in said
+    assert init("--update") == UNCHANGED
+    init("--move-node n3 n4")
+    assert [properties(host)["log.retention.hours"] for host in ("b4", "b5")] == ["-1", "-1"]
+
+
+def test_a_lost_file_comes_back_with_the_retention_of_the_others():
+    append(BROKERS, "log.retention.hours=-1")
+    (CLUSTER / "b3/server.properties").unlink()
+    assert "b3/server.properties was missing" in init("--add-nodes n4")
+    assert properties("b3")["log.retention.hours"] == "-1"
+    check_files_agree(NODES | {4: "n4"})
+
+
+def test_unreadable_files_do_not_count_as_deleting_every_setting():
+    for host in BROKERS:
+        path = CLUSTER / host / "server.properties"
+        path.write_text(path.read_text(), "utf-16")
+    assert "b2/server.properties is missing or unreadable" in init("--add-brokers b4")
+    assert "authorizer.class.name" in properties("b4")
+
+
+def test_a_new_broker_trusts_the_further_ca_of_all_others_unless_a_node_would_too():
+    request = "openssl req -x509 -newkey ed25519 -nodes -keyout company.key -subj /CN=company"
+    company = subprocess.check_output(request.split(), text=True)
+    append(BROKERS, company, "ca.pem")
+    assert "add them to n2/ca.pem" in init("--add-brokers b4,n2")
+    assert [company in (CLUSTER / host / "ca.pem").read_text() for host in ("b4", "n2")] == [True, False]
+    init("--add-brokers b5")
+    assert company not in (CLUSTER / "b5/ca.pem").read_text()
+
+
+@pytest.mark.parametrize("tasks", [["--update"], ["--renew"], ["--rotate-ca trust", "--rotate-ca issue"]])
+def test_certificates_cover_what_the_files_advertise(tasks):
+    edit("b2/server.properties", "://b2:9092", "://Kafka2.example.:9092, V6://[fd00::2]:9093")
+    edit("n2/node.toml", "[http]\n", '[http]\nadvertised = "page.example:7301"\n')
+    *_, said = map(init, tasks)
+    assert names("b2/broker12.pem") == {"b2", "kafka2.example", "FD00:0:0:0:0:0:0:2"}
+    assert names("n2/node2.pem") == {"n2", "page.example"}
+    assert re.search(r"/etc/yakt node.toml.*ssh n2 .*restart yakt.*/etc/kafka server.properties.* roll ", said)
+    assert init("--update").startswith(UNCHANGED)
+    check_files_agree(NODES)
+
+
+@pytest.mark.parametrize("host", ["", "${env:NAME}", r"x\nbasicConstraints=CA"])
+def test_an_advertised_host_that_cannot_be_read_gets_a_warning(host):
+    edit("b2/server.properties", "://b2:", f"://{host}:")
+    assert "its certificate may lack one" in init("--update")
+    assert names("b2/broker12.pem") == {"b2"}
+
+
+@pytest.mark.parametrize(
+    ("by_hand", "task"),
+    [
+        ("true", "--update"),
+        ("mv b3 b5", "--update"),
+        ("cp -r b3 b3.bak", "--renew"),
+        ("rm admin/broker13.*", "--update"),
+        ("rm admin/.init-record", "--update"),
+        ("true", "--add-clients other"),
+        ("true", "--rotate-ca trust"),
+    ],
+)
+def test_a_moved_broker_keeps_its_id_its_edits_and_its_other_names(by_hand, task):
+    append(["b3"], "log.retention.hours=-1\nadvertised.listeners=CLIENTS://b3:9092,OUT://kafka3.example:9094")
+    before = properties("b3")
+    subprocess.run(by_hand, shell=True, cwd=CLUSTER, check=True)
+    edit("admin/init.toml", "13@b3", "13@b5")
+
+    said = init(task)
+    assert re.search(r"whatif.*ssh b3 .*disable --now kafka.*kafka3.example.*\(b5\).*chown.* format .*-start", said)
+    assert properties("b5") == before | {"advertised.listeners": "CLIENTS://b5:9092,OUT://kafka3.example:9094"}
+    assert names("b5/broker13.pem") == {"b3", "b5", "kafka3.example"}
+    assert list(files(CLUSTER / "b3")) == ["moved-broker13"]
+    assert "moves from" not in init("--update")
+    assert "b5:9092" in (CLUSTER / "clients/shop/client.properties").read_text()
+
+
+def test_a_broker_moves_away_from_a_node_and_back():
+    before = properties("n1")
+    for old, new in (("n1", "b5"), ("b5", "n1")):
+        edit("admin/init.toml", f"11@{old}", f"11@{new}")
+        said = init("--update")
+        assert (f"moves from {old} to {new}" in said, " roll " in said) == (True, False)
+        check_files_agree(NODES)
+    assert properties("n1") == before
+    assert init("--update") == UNCHANGED
+
+
+def test_a_moved_broker_whose_directory_was_deleted_inherits():
+    append(BROKERS, "log.retention.hours=-1")
+    shutil.rmtree(CLUSTER / "b3")
+    edit("admin/init.toml", "13@b3", "13@b5")
+    assert "moves from b3 to b5" in init("--update")
+    assert properties("b5")["log.retention.hours"] == "-1"
+
+
+def test_a_copy_of_a_hosts_directory_is_no_move():
+    shutil.copytree(CLUSTER / "b3", CLUSTER / "b3.bak")
+    assert init("--update") == UNCHANGED
+
+
+def test_a_broker_does_not_move_over_another_one():
+    edit("admin/init.toml", '"12@b2", "13@b3"', '"12@b3", "13@b2"')
+    assert "first move that broker to a free host" in refused("--update")
+
+
+def test_an_older_backup_of_admin_does_not_move_a_broker_back():
+    shutil.copytree(ADMIN, "backup")
+    edit("admin/init.toml", "13@b3", "13@b5")
+    init("--update")
+    shutil.rmtree(ADMIN)
+    shutil.copytree("backup", ADMIN)
+    assert "moves from" not in init("--update")
+    assert "b5" in names("b5/broker13.pem")
+    assert list(files(CLUSTER / "b3")) == ["moved-broker13"]
+
+    edit("admin/init.toml", "13@b5", "13@b3")
+    assert "moves from b5 to b3" in init("--update")

@@ -1,0 +1,28 @@
+"""The hosts that the servers' files advertise. Clients verify them against the certificates. Pure."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from yakt.ops.setup.init import broker_files
+from yakt.ops.setup.init.adoption import node_configs
+from yakt.ops.setup.init.broker_moves import Move
+from yakt.ops.setup.init.contents import Files
+from yakt.ops.setup.init.layout import Layout
+
+
+def advertised_hosts(layout: Layout, disk: Files, moves: Sequence[Move]) -> dict[str, list[str]]:
+    """The hosts by login. An empty one stands for an address that is known only when the broker runs."""
+    hosts = {}
+    configs = node_configs(disk)
+    for node in layout.nodes:
+        config = configs.get(Path(node.host, "node.toml"))
+        if config is not None and config.node.id == node.id:
+            addresses = [listener.advertised for listener in config.listeners.values() if listener.tls]
+            hosts[f"node{node.id}"] = [address.host for address in addresses if not address.is_wildcard]
+
+    moved_files = {move.new: move.edited for move in moves}
+    for broker in layout.brokers:
+        text = moved_files.get(broker) or disk.get(broker_files.path_of(broker), "")
+        listeners = broker_files.advertised_listeners(broker_files.properties_in(text))
+        hosts[f"broker{broker.id}"] = broker_files.hosts_in(listeners)
+    return hosts
