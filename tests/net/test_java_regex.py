@@ -3,8 +3,8 @@
 import pytest
 
 from tests.kafka.lab.user_names import EXAMPLES, marking, user_in_yakt
-from yakt.net.kerberos_rules import user_of
-from yakt.net.principal_rules import check_rules, mapped_name
+from yakt.net.kerberos_rules import doubtful_kerberos_rules, user_of
+from yakt.net.principal_rules import check_rules, doubtful_rules, mapped_name
 
 
 @pytest.mark.parametrize(("pattern", "text", "marked"), EXAMPLES)
@@ -20,19 +20,65 @@ def test_quoted_text_works_in_conditions_and_for_certificates():
 
 @pytest.mark.parametrize(
     "pattern",
-    [r"\Ga", r"\X", r"\141", "[&&a]", "(?<=a+)b", "(^|a){2}", r"(?!(a))\1", r"\x{110000}", "[a", "a)", "(" * 999],
+    [r"\Ga", r"\X", "(?<=a+)b", "a{99999999999}", r"\x{110000}", "[a", "a)", "(" * 999],
     ids=lambda pattern: pattern[:12],
 )
-def test_a_pattern_without_an_exact_translation_is_refused(pattern):
+def test_a_pattern_that_python_cannot_read_either_is_refused(pattern):
     with pytest.raises(ValueError, match="cannot be used"):
         check_rules(f"RULE:{pattern}/x/")
 
 
 @pytest.mark.parametrize("pattern", [r"(?:(\w))+c", "(?=(a))b|a", "(a)?+b", r"(?:(\w)+,)*", "(?:(^)|a)+"])
-def test_a_group_that_java_fills_differently_is_refused_only_if_it_is_used(pattern):
-    check_rules(f"RULE:{pattern}/$0/")
-    with pytest.raises(ValueError, match="uses group 1"):
-        check_rules(f"RULE:{pattern}/$1/")
+def test_a_group_that_java_fills_differently_gets_a_warning_only_if_it_is_used(pattern):
+    assert not any(doubtful_rules(rf"RULE:{pattern}/$0\\g<1>/"))
+    [(_, doubt)] = doubtful_rules(f"RULE:{pattern}/$1/")
+    assert "uses group 1" in doubt
+
+
+@pytest.mark.parametrize("pattern", [r"(?:(\w))+", "^(a)?+", "^(^|a){2}$", "([&&a])", r"(\141)", r"(a)(?!(b))\2?"])
+def test_a_rule_of_an_earlier_release_without_an_exact_translation_keeps_its_user_and_gets_a_warning(pattern):
+    rules = f"RULE:b/c/,RULE:{pattern}/x$1/"
+    assert mapped_name(rules, "a") == "xa"
+    assert [number for number, _ in doubtful_rules(rules)] == [2]
+
+    rules = f"DEFAULT,RULE:[1:$1]s/{pattern}/x$1/"
+    assert user_of(rules, "a@AWAY", "HOME") == "xa"
+    assert [number for number, _ in doubtful_kerberos_rules(rules)] == [2]
+
+
+def test_a_condition_without_an_exact_translation_gets_a_warning():
+    assert any(doubtful_kerberos_rules("RULE:[1:$1]([&&a])"))
+
+
+@pytest.mark.parametrize(
+    ("rule", "user"),
+    [
+        ("^CN=(.*?),OU=ops.*$/$1/", "Al"),
+        ("^CN=(.*?),OU=(.*?),O=(.*?),L=(.*?),ST=(.*?),C=(.*?)$/$1@$3/L", "al@x"),
+        ("^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/U", "AL"),
+        ("^CN=([^,]*),(OU=[^,]*,)*O=([^,]*).*$/$1.$2$3/", "Al.OU=eu,x"),
+        ("^CN=([^,]+)(?:,OU=([^,]+))+(,.*|$)/$1.$2/", "Al.eu"),
+        (r"(?i)^(.*,\s*)?cn=([\w.-]+)(,.*)?$/$2/", "Al"),
+    ],
+)
+def test_everyday_rules_for_certificates_work_without_a_warning(rule, user):
+    assert mapped_name(f"RULE:{rule},DEFAULT", "CN=Al,OU=ops,OU=eu,O=x,L=Köln,ST=n,C=DE") == user
+    assert not any(doubtful_rules(f"RULE:{rule},DEFAULT"))
+
+
+@pytest.mark.parametrize(
+    ("rule", "name", "user"),
+    [
+        ("[1:$1@$0](.*@A.COM)s/@.*///L", "Al", "al"),
+        (r"[1:$1](App\..*)s/App\.(.*)/$1/g", "App.shop", "shop"),
+        ("[2:$1/$2@$0]([ndj]n/.*@A.COM)s/.*/hdfs/", "nn/h1", "hdfs"),
+        (r"[2:$1@$0](.*@\QA.COM\E$)s/@\QA.COM\E$//", "kafka/h1", "kafka"),
+        ("[2:$1;$2](^.*;admin$)s/;admin$//", "al/admin", "al"),
+    ],
+)
+def test_everyday_rules_for_kerberos_work_without_a_warning(rule, name, user):
+    assert user_of(f"RULE:{rule},DEFAULT", f"{name}@A.COM", "HOME") == user
+    assert not any(doubtful_kerberos_rules(f"RULE:{rule},DEFAULT"))
 
 
 @pytest.mark.parametrize(

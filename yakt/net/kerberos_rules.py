@@ -13,6 +13,7 @@ a rule is refused here. Unlike in Kafka, an empty result and a principal with an
 """
 
 import re
+from collections.abc import Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -52,10 +53,24 @@ class _Rule(NamedTuple):
             text = replace(self.new, text)
         return in_case(text, self.case)
 
+    def doubts(self) -> Iterator[str]:
+        if self.condition is not None:
+            yield from self.condition.doubts()
+        if self.old is not None:
+            yield from self.old.doubts(self.new)
+
 
 def check_kerberos_rules(rules: str) -> None:
     """Raise ValueError, whose message says which rule is wrong, unless all are valid."""
     _parse(rules)
+
+
+def doubtful_kerberos_rules(rules: str) -> Iterator[tuple[int, str]]:
+    """The number of each rule that could give another user than in Kafka, from 1, with the reason."""
+    for number, rule in enumerate(_parse(rules), 1):
+        if rule is not None:
+            for doubt in rule.doubts():
+                yield number, doubt
 
 
 def user_of(rules: str, principal: str, default_realm: str) -> str:

@@ -5,8 +5,8 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
-from yakt.net.kerberos_rules import user_of
-from yakt.net.principal_rules import mapped_name
+from yakt.net.kerberos_rules import doubtful_kerberos_rules, user_of
+from yakt.net.principal_rules import doubtful_rules, mapped_name
 
 _TOKENS = r"""
     a b A é É k ß 1 - & && ] [ [^ ^ $ . , } { # ( ) | * + ? {2} {1,2} {,2} \. \\ \- \Q \E \Qa.\E \d \D \w \W \s \S \h \H
@@ -74,7 +74,11 @@ def users_in_kafka(release, cases):
 
 
 def user_in_yakt(case):
+    """None if the rules are refused, or get a warning."""
+    doubts = doubtful_rules if case.kind == "certificate" else doubtful_kerberos_rules
     try:
+        if any(doubts(case.rules)):
+            return None
         if case.kind == "certificate":
             return mapped_name(case.rules, case.name)
         return user_of(case.rules, case.name, "HOME")

@@ -88,6 +88,13 @@ def expect_no_start(machine, words):
         trio.run(lambda: node.run(load_config(FILE), stop=stop))
 
 
+def test_a_rule_without_an_exact_translation_stops_a_migration_but_not_a_node(machine, translate):
+    translate(f"{RULES}=DEFAULT,RULE:[1:$1]([&&a])\n")
+    doubt = "rule 2 of `rules` in [kerberos] could give another user"
+    assert doubt in machine.check(5)
+    assert doubt in machine.run(f"check-config {FILE}", 0)
+
+
 def test_the_settings_carry_over(machine, translate):
     told = translate(f"{RULES}=RULE:[2:x]\nlistener.name.ctrl.{RULES}=RULE:[1:$1]/L, DEFAULT\n")
     config = load_config(FILE)

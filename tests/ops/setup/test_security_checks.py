@@ -471,3 +471,12 @@ def test_a_node_admits_whom_kafka_did_also_with_a_new_certificate(machine, store
         keystore_of(root.issue("localhost"))
         eventually(Path("log").read_text, lambda text: "certificate read again" in text)
         check_clients()
+
+
+def test_a_rule_without_an_exact_translation_stops_a_migration_but_not_a_node(check, machine):
+    properties = MTLS + AUTHORIZER + SUPER + "ssl.principal.mapping.rules=RULE:{}/x/,DEFAULT\n"
+    doubt = "rule 1 of `principal` in [tls] could give another user"
+    assert doubt in check(properties.format("[&&a]"), 5)
+    [file] = Path().glob("node*.toml")
+    assert doubt in machine.run(f"check-config {file}", 0)
+    assert doubt not in check(properties.format("[a]"), 0)

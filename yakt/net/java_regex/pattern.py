@@ -3,7 +3,7 @@
 import re
 import unicodedata
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import NamedTuple, TypeVar
 
@@ -14,6 +14,8 @@ _T = TypeVar("_T")
 _IN_REPLACEMENT = re.compile(
     r"\\(?P<literal>.)|\$(?P<digits>[0-9]+)|\$\{(?P<name>[A-Za-z][A-Za-z0-9]*)\}|\$", re.DOTALL
 )
+_IN_TEMPLATE = re.compile(r"\\\\|\\g<([0-9]+)>")
+_WRITE_PLAINLY = "write it with plain groups, and classes such as [A-Za-z]"
 _ESCAPE_OR_NAMED_GROUP = re.compile(r"\\.|\(\?<(?=[A-Za-z])")
 
 
@@ -28,6 +30,8 @@ class JavaPattern(NamedTuple):
     unreliable_groups: frozenset[int] = frozenset()
     uncertain: frozenset[str] = frozenset()
     has_word_boundary: bool = False
+    why_untranslated: str = ""
+    """Set if the pattern has no exact translation, so that `compiled` is Python's own reading of it."""
 
     def matches(self, text: str) -> bool:
         """Whether the pattern matches the whole text. Raises UncertainError."""
@@ -50,13 +54,13 @@ class JavaPattern(NamedTuple):
             if found["literal"] is not None:
                 return found["literal"].replace("\\", r"\\")
             if found["name"] in self.compiled.groupindex:
-                return self._reference(self.compiled.groupindex[found["name"]], replacement)
+                return rf"\g<{self.compiled.groupindex[found['name']]}>"
             digits = found["digits"]
             if digits is None:
                 raise ValueError(f"{found[0]} in the replacement {replacement[:80]} names no group; write \\$ for a $")
             for size in range(len(digits), 0, -1):
                 if int(digits[:size]) <= self.compiled.groups:
-                    return self._reference(int(digits[:size]), replacement) + digits[size:]
+                    return rf"\g<{int(digits[:size])}>{digits[size:]}"
             return found[0]
 
         return _IN_REPLACEMENT.sub(translate, replacement)
@@ -66,13 +70,17 @@ class JavaPattern(NamedTuple):
         numbers = [found["digits"] for found in _IN_REPLACEMENT.finditer(replacement) if found["digits"]]
         return sum(int(digits[0]) > self.compiled.groups for digits in numbers)
 
-    def _reference(self, group: int, replacement: str) -> str:
-        if group in self.unreliable_groups:
-            raise ValueError(
-                f"the replacement {replacement[:80]} uses group {group}, which Java may give the text of a failed "
-                "attempt: write that group outside repetitions, lookarounds and atomic groups"
+    def doubts(self, template: str = "") -> Iterator[str]:
+        """Why matching, or replacing with this template, could have another result than in Java."""
+        if self.why_untranslated:
+            yield f"its pattern is read as Python reads it ({self.why_untranslated}): {_WRITE_PLAINLY}"
+
+        used_groups = {int(number) for number in _IN_TEMPLATE.findall(template) if number}
+        if unreliable := used_groups & self.unreliable_groups:
+            yield (
+                f"it uses group {min(unreliable)}, which Java may give the text of a failed attempt: write that group "
+                "outside repetitions, lookarounds and atomic groups"
             )
-        return rf"\g<{group}>"
 
     def _agreed(self, text: str, result_of: Callable[[re.Pattern[str]], _T]) -> _T:
         """The result that all releases of Java have. Up to Java 18, `\\b` takes all letters for parts of words."""
@@ -91,37 +99,34 @@ class JavaPattern(NamedTuple):
 
 
 def compile_java(pattern: str) -> JavaPattern:
-    """Raises ValueError if the pattern is malformed, or if Python could read it differently from Java."""
+    """Raises ValueError if the pattern can neither be translated, nor be read by Python as it is."""
     try:
-        return _compile(pattern)
+        return _translate(pattern)
     except (re.error, ValueError, OverflowError, RecursionError) as exc:
-        reason = exc.msg if isinstance(exc, re.error) else exc  # The position would be one in the translation.
-        raise ValueError(
-            f"the pattern {pattern[:80]} cannot be used ({reason}): write it with plain groups, and classes such as "
-            "[A-Za-z]"
-        ) from None
+        reason = exc.msg if isinstance(exc, re.error) else str(exc)  # The position would be one in the translation.
+        compiled = _in_python_syntax(pattern)
+        if compiled is None:
+            raise ValueError(f"the pattern {pattern[:80]} cannot be used ({reason}): {_WRITE_PLAINLY}") from None
+        if isinstance(exc, NotJavaError):
+            return JavaPattern(compiled)  # Syntax such as `(?P<name>a)` has no other meaning in Java.
+        return JavaPattern(compiled, why_untranslated=reason)
 
 
-def _compile(pattern: str) -> JavaPattern:
+def _translate(pattern: str) -> JavaPattern:
     reader = Reader(pattern)
-    try:
-        whole = Parser(reader).translate()
-    except NotJavaError:
-        if compiled := _in_python_syntax(pattern):
-            return JavaPattern(compiled)
-        raise
+    whole = Parser(reader).translate()
     compiled = re.compile(whole.source, re.ASCII)
     return JavaPattern(compiled, whole.unreliable, frozenset(reader.uncertain), WORD_BOUNDARY in whole.source)
 
 
 def _in_python_syntax(pattern: str) -> re.Pattern[str] | None:
-    """Files for releases up to 0.9.0 may have syntax such as `(?P<name>a)`, which has no meaning in Java."""
+    """The pattern as releases up to 0.9.0 read it. Their files must still start a node, and let their users in."""
     own = _ESCAPE_OR_NAMED_GROUP.sub(lambda found: {"(?<": "(?P<", r"\z": r"\Z"}.get(found[0], found[0]), pattern)
     with warnings.catch_warnings():
         warnings.simplefilter("error", FutureWarning)
         try:
             return re.compile(own, re.ASCII)
-        except (re.error, FutureWarning):
+        except (re.error, FutureWarning, ValueError, OverflowError, RecursionError):
             return None
 
 

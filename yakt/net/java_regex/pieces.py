@@ -3,7 +3,7 @@
 When Python backtracks, it forgets what the abandoned attempt has captured. Java does not if the group is inside a
 lookaround, an atomic group, or a repetition of something without choices. That does no harm if the successful attempt
 must capture the group again. But in `(?:(\\w))+c`, Java's group has the "c" of "abc". Python cannot imitate this, so a
-rule may have such a group, but must not use its text.
+rule may have such a group, but gets a warning if it uses its text.
 """
 
 from collections.abc import Iterable, Sequence
