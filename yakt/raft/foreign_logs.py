@@ -4,8 +4,9 @@ A refused broker stays at its offset while this cluster's log grows and is trimm
 prefix. Only the memory of an earlier fetch then keeps it out. These are the rules of that memory:
 
 - An entry says where the log on one disk of one broker ends.
-- An entry ends when the broker's id is registered *again*. An earlier registration proves nothing, because an old copy
-  of the nodes' directories has it too. A refused broker cannot register.
+- An entry ends when a broker with its id registers *again*. An earlier registration proves nothing, because an old copy
+  of the nodes' directories has it too. A refused broker cannot register. A registration from another disk counts,
+  because a registration does not name the directory of a separate `metadata.log.dir`.
 - The nodes report their entries to one another, because the next leader may never have seen the broker.
 - A log is foreign only to one history. While the real disks are brought back one by one, a node on an old copy reports
   the real cluster's own brokers. So a report counts only once this log has the epoch in which the sender's log ends,

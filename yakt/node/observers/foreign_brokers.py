@@ -133,7 +133,7 @@ class ForeignBrokers:
 
     def _judge(self, replica: ReplicaKey, end: OffsetAndEpoch, *, is_confirmed: bool) -> Verdict:
         quorum = self._driver.core.quorum
-        is_registered = self.keeper.registered_at(replica.id) is not None
+        is_registered = self._driver.loader.image.brokers.get(replica.id) is not None
         return broker_lineage.judge(quorum, end, is_confirmed=is_confirmed, is_registered=is_registered)
 
     def _note_foreign(self, replica: ReplicaKey, end: OffsetAndEpoch) -> None:

@@ -8,6 +8,7 @@ import trio
 from yakt.errors import CodecError, StorageError
 from yakt.ids import NodeId
 from yakt.logger import logger
+from yakt.metadata.by_hand import is_kafka_broker
 from yakt.net.log_limiter import LogLimiter
 from yakt.node.replica.driver import Driver
 from yakt.raft.foreign_logs import ForeignLog, ForeignLogs, ForeignLogsReport
@@ -48,9 +49,11 @@ class ForeignLogKeeper:
         return self._logs
 
     def registered_at(self, broker_id: NodeId) -> int | None:
-        """The offset of a broker's registration, if it has one."""
+        """The offset of a broker's own registration. One by BROKER REGISTER says nothing about the broker's log."""
         row = self._driver.loader.image.brokers.get(broker_id)
-        return None if row is None else row.epoch
+        if row is None or not is_kafka_broker(row, self._driver.core.quorum.cluster_id):
+            return None
+        return row.epoch
 
     def receive(self, sender: NodeId, report: ForeignLogsReport) -> None:
         """Take the report of another node."""
