@@ -142,6 +142,18 @@ def test_a_broker_does_not_move_over_another_one():
     assert "first move that broker to a free host" in refused("--update")
 
 
+def test_a_broker_moves_to_a_host_only_after_the_other_one_has_left():
+    (CLUSTER / "b3").rename(CLUSTER / "b5")
+    edit("admin/init.toml", '"12@b2", "13@b3"', '"12@b3", "13@b5"')
+    assert "first move only broker 13" in refused("--update")
+
+    edit("admin/init.toml", "12@b3", "12@b2")
+    init("--update")
+    edit("admin/init.toml", "12@b2", "12@b3")
+    init("--update")
+    assert [properties(host)["node.id"] for host in ("b3", "b5")] == ["12", "13"]
+
+
 def test_an_older_backup_of_admin_does_not_move_a_broker_back():
     shutil.copytree(ADMIN, "backup")
     edit("admin/init.toml", "13@b3", "13@b5")

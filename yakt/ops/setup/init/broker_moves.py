@@ -72,6 +72,7 @@ def find_moves(layout: Layout, disk: Files, derived: Files) -> list[Move]:
         if earlier and broker.host not in hosts:
             _check_new_host(broker, disk)
             moves.append(_move_from(earlier, broker, disk))
+    _check_hosts_are_free(moves)
     return moves
 
 
@@ -116,6 +117,15 @@ def _check_new_host(broker: Server, disk: Files) -> None:
     if occupant not in (None, broker.id):
         problem = f"broker {broker.id} cannot move to {broker.host}, because {path_of(broker)} is of broker {occupant}"
         raise refusal(f"{problem}: first move that broker to a free host, or delete the file if it is decommissioned")
+
+
+def _check_hosts_are_free(moves: Sequence[Move]) -> None:
+    """A broker still runs on the host that it leaves, even if the user has renamed or deleted its file."""
+    leaving_ids = {move.old.host: move.old.id for move in moves}
+    for move in moves:
+        if (occupant := leaving_ids.get(move.new.host)) is not None:
+            problem = f"broker {move.new.id} cannot move to {move.new.host}, because broker {occupant} has not left yet"
+            raise refusal(f"{problem}: first move only broker {occupant}, to a free host")
 
 
 def _move_from(earlier: list[Server], broker: Server, disk: Files) -> Move:
