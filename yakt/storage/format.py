@@ -33,7 +33,10 @@ LOCK = "yakt.lock"
 """The file by which YAKt's processes exclude one another."""
 KAFKA_LOCK = ".lock"
 """The file that Kafka's servers lock; see `yakt.storage.kafka_lock`."""
-NO_DATA = frozenset({LOCK, KAFKA_LOCK, "lost+found"})
+RESERVE = "yakt-reserve"
+"""The set-up creates this file at the top of a volume, which can be a data directory. A node never opens it."""
+UNFINISHED_RESERVE = f"{RESERVE}.new"
+NO_DATA = frozenset({LOCK, KAFKA_LOCK, "lost+found", RESERVE, UNFINISHED_RESERVE})
 """The entries that a data directory may contain and still count as empty."""
 RECOVERY_POINT = "yakt.recovery-point"
 VOTER_DIRECTORIES = "yakt.voter-directories"

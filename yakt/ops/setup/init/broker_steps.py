@@ -10,7 +10,15 @@ from yakt.ops.setup.init.broker_moves import Move
 from yakt.ops.setup.init.contents import BROKER_CONFIG, BROKER_STATE
 from yakt.ops.setup.init.layout import Server
 from yakt.ops.setup.init.outcome import Change
-from yakt.ops.setup.init.steps import BROKER_FIREWALL, Guide, Step, as_kafka, install_broker
+from yakt.ops.setup.init.steps import (
+    BROKER_FIREWALL,
+    WHY_RESERVE,
+    Guide,
+    Step,
+    as_kafka,
+    install_broker,
+    reserve_for_brokers,
+)
 
 
 def for_additions(guide: Guide, change: Change) -> Iterator[Step]:
@@ -24,7 +32,7 @@ def for_additions(guide: Guide, change: Change) -> Iterator[Step]:
         preparations.append(Step(text, items=list(map(printable, change.hand_edits))))
     for broker in change.added_brokers:
         preparations += _create_directories(change, broker)
-    yield from guide.for_added_brokers(change.added_brokers, preparations)
+    yield from guide.for_added_brokers(change.added_brokers, change.files, preparations)
 
 
 def for_moves(guide: Guide, change: Change) -> Iterator[Step]:
@@ -91,6 +99,8 @@ def _bring_data_and_start(guide: Guide, change: Change, move: Move) -> Iterator[
         "from the other replicas:",
         [format_storage.replace(" format ", " format --ignore-formatted ", 1)],
     )
+    if not guide.layout.is_local:
+        yield Step(f"Run this on {move.new.host}. {WHY_RESERVE}", [reserve_for_brokers([move.new], change.files)])
     yield Step(f"Start the broker on {move.new.host}, with its service if it has one:", [start])
 
 
