@@ -16,7 +16,7 @@ from tests.kafka.lab import load
 
 TOPIC = "shop.orders"
 PARTITIONS = 3
-RESULTS = "tmp/results"
+RESULTS = "var/tmp/results"
 
 
 def write(settings):

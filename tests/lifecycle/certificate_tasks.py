@@ -17,11 +17,11 @@ def let_a_year_pass(cluster, *, left_s):
     for host in (*cluster.nodes, *BROKERS, "shop"):
         backdate_certificate(cluster.hosts[host], cluster.admin.home / "cluster/admin/ca.key", end)
     for host in cluster.nodes:
-        cluster.hosts[host].run("systemctl reload yakt")
+        cluster.hosts[host].sudo("systemctl reload yakt")
     _roll(cluster, "brokers")
-    cluster.hosts["shop"].run("systemctl restart shop")
+    cluster.hosts["shop"].sudo("systemctl restart shop")
     _wait_for_warnings(cluster, nodes=cluster.nodes, brokers=[11, 12, 13])
-    cluster.admin.run("ssh b1 cat /etc/kafka/broker11.pem > old.pem; chmod 600 old.pem")
+    cluster.admin.run("ssh b1 sudo cat /etc/kafka/broker11.pem > old.pem; chmod 600 old.pem")
     assert _is_accepted(cluster, "old.pem", "n1")
     return end
 
@@ -82,9 +82,9 @@ def fail_over_after(cluster, end):
     assert not _is_accepted(cluster, "old.pem", "n1")
 
     leader = cluster.hosts[cluster.leader()]
-    leader.run("systemctl kill --signal=KILL yakt")
+    leader.sudo("systemctl kill --signal=KILL yakt; systemctl stop yakt")
     cluster.wait_for("health", "ready=true")
-    leader.run("systemctl start yakt")
+    leader.sudo("systemctl start yakt")
     _roll(cluster, "11")
 
 
@@ -94,7 +94,7 @@ def _is_accepted(cluster, login, host):
 
 def _roll(cluster, only):
     login = "--bootstrap-server b1:9092 --command-config cluster/admin/client.properties"
-    cluster.ask(f"roll test.roll {login} --only {only} --canary 0 -- ssh {{host}} systemctl restart kafka")
+    cluster.ask(f"roll test.roll {login} --only {only} --canary 0 -- ssh {{host}} sudo systemctl restart kafka")
 
 
 def rotate_ca(cluster):

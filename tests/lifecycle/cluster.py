@@ -6,7 +6,7 @@ from collections import Counter
 from contextlib import contextmanager
 
 from tests.lifecycle import application, software
-from tests.lifecycle.hosts import ADMIN
+from tests.lifecycle.root_directory import ADMIN
 from tests.lifecycle.typing_steps import LOGIN, Operator
 from tests.support.polling import eventually
 
@@ -74,11 +74,13 @@ class Cluster:
             within_s=WAIT_S,
         )
 
-    def check_records(self):
+    def check_records(self, *, may_time_out=False):
         """Stop the producer. Each of its records must be acknowledged and stored once. Returns their number."""
-        self.hosts["shop"].run("systemctl stop shop")
-        stored = Counter(self.hosts["shop"].run(f"{software.APPLICATION} read").splitlines())
+        self.hosts["shop"].sudo("systemctl stop shop")
+        stored = Counter(self.hosts["shop"].sudo(f"{software.APPLICATION} read").splitlines())
         results = self._results()
+        if may_time_out:  # An outage can last longer than the producer retries.
+            results = [result for result in results if result[0] != "_MSG_TIMED_OUT"]
         assert {result for result, _, _ in results} == {"OK"}
         assert {value: stored[value] for _, _, value in results if stored[value] != 1} == {}
         return len(results)

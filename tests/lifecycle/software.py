@@ -1,47 +1,35 @@
-"""Puts on the hosts what an operator brings along: Python's packages, Kafka, and an application."""
+"""Puts on the hosts what an operator brings along: YAKt, Kafka, and an application."""
 
 import shlex
-import shutil
-import sys
-import sysconfig
 from pathlib import Path
 
+import attrs
 import pytest
 
 from tests.kafka.lab.class_data import with_class_data
-from tests.machines import host as machine
 from tests.support.releases import SOURCES
 from yakt.errors import ConfigError
 from yakt.lab.dev.brokers import HEAP
 from yakt.lab.dev.releases import find_release
 
-PACKAGES = Path(sysconfig.get_path("purelib")).resolve()
-PYTHON = Path(sys.executable).resolve()
-READABLE = (SOURCES, PACKAGES, sys.base_prefix)
 BROKER = "/opt/kafka/bin/kafka-server-start.sh /etc/kafka/server.properties"
-APPLICATION = f"/usr/bin/env PYTHONPATH={SOURCES}:{PACKAGES} {PYTHON} -m tests.lifecycle.application"
+RUN_MODULE = f"/usr/bin/env PYTHONPATH={SOURCES}:/srv/packages /usr/bin/python3 -m"
+APPLICATION = f"{RUN_MODULE} tests.lifecycle.application"
+_YAKT = "#!/opt/yakt/bin/python\nfrom yakt.cli import main\nraise SystemExit(main())\n"
 
 
-def install_yakt(admin, wheel):
-    """Install a wheel on the administrator's host. Its dependencies are those of the tests, as there is no index."""
-    (admin.shared / "packages").mkdir()
-    for package in PACKAGES.iterdir():
-        if not package.name.startswith(("yakt", "pip")):
-            (admin.shared / "packages" / package.name).symlink_to(package)
-    admin.run(f"""
-        {PYTHON} -m venv /opt/yakt
-        echo /mnt/packages > $(echo /opt/yakt/lib/*/site-packages)/packages.pth
-        /opt/yakt/bin/pip install /mnt/{wheel.file.name}
-        ln -s /opt/yakt/bin/yakt /usr/local/bin/
-    """)
+def install_yakt(admin, wheel=None):
+    """Give the administrator the `yakt` of a wheel, or else that of the checkout, in place of any other."""
+    admin.sudo("python3 -m venv --clear /opt/yakt; ln -sf /opt/yakt/bin/yakt /usr/local/bin/")
+    if wheel:
+        admin.sudo(f"/opt/yakt/bin/pip install /mnt/{wheel.file.name}")
+    else:
+        admin.sudo(f"cd /opt/yakt/lib/*/site-packages; echo {SOURCES} > checkout.pth")
+        _write_program(admin, "/opt/yakt/bin/yakt", _YAKT)
 
 
-def prepare_node(host, admin):
-    """Copy the administrator's /opt/yakt, so that the printed `venv` and `pip install` have little left to do."""
-    machine.run("cp", "-al", admin.root / "opt/yakt", host.root / "opt")
-    (host.root / "local-bin/python3").symlink_to(PYTHON)
-    for wheel in host.shared.glob("*.whl"):
-        shutil.copy(wheel, host.home)
+def bring_wheels(host):
+    host.run("cp /mnt/*.whl .")
 
 
 def find_kafka(version):
@@ -52,11 +40,32 @@ def find_kafka(version):
 
 
 def install_kafka(host, release):
-    """Write the scripts of /opt/kafka/bin. A running broker keeps its release until it restarts."""
-    scripts = {
-        "kafka-storage.sh": release.command(release.main_of("storage")),
-        "kafka-server-start.sh": release.command("kafka.Kafka", heap=HEAP, level="INFO"),
+    """Create the user kafka, and point the link /opt/kafka to this release. A running broker keeps its own."""
+    home = f"/opt/kafka_2.13-{release.version}"
+    host.add_user("kafka")
+    # Java accepts its class-data archive only with the very same jars, so they are mounted instead of copied.
+    host.sudo(f"""
+        if [ ! -e {home} ]; then
+            install -d -o kafka {home} {home}/bin {home}/libs
+            echo {release.jars} {home}/libs none bind,ro >> /etc/fstab
+            mount {home}/libs
+        fi
+        ln -sfn {home} /opt/kafka
+    """)
+
+    # As with Kafka's own scripts, the class path goes through the link.
+    installed = attrs.evolve(release, jars=Path("/opt/kafka/bin/../libs"))
+    commands = {
+        "kafka-storage.sh": installed.command(release.main_of("storage")),
+        "kafka-server-start.sh": installed.command("kafka.Kafka", heap=HEAP, level="INFO"),
     }
-    for name, command in scripts.items():
-        script = f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n'
-        host.run(f"install -D /dev/stdin /opt/kafka/bin/{name}", input=script)
+    for name, command in commands.items():
+        _write_program(host, f"{home}/bin/{name}", f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+
+
+def add_kafka_service(host):
+    host.add_service("kafka", BROKER, restart="on-failure")
+
+
+def _write_program(host, path, text):
+    host.sudo(f"cat > {path}; chmod 755 {path}", input=text)

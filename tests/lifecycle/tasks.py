@@ -7,18 +7,19 @@ from tests.lifecycle.cluster import BROKERS
 from tests.support import manual
 
 
-def set_up(cluster, wheel, kafka=None):
+def set_up(cluster, wheel, kafka=None, *, release_version="3.9"):
     software.install_yakt(cluster.admin, wheel)
     for host in cluster.nodes:
-        software.prepare_node(cluster.hosts[host], cluster.admin)
+        software.bring_wheels(cluster.hosts[host])
     if kafka:
         cluster.hosts["shop"].add_service("shop", f"{software.APPLICATION} write")
         for host in BROKERS:
             software.install_kafka(cluster.hosts[host], kafka)
-            cluster.hosts[host].add_service("kafka", software.BROKER)
+            software.add_kafka_service(cluster.hosts[host])
 
     operator = cluster.operator
-    printed = operator.type("yakt init cluster --hosts n1,n2,n3 --brokers b1,b2,b3 --release-version 3.9", after="")
+    servers = f"--hosts {','.join(cluster.nodes)} --brokers {','.join(BROKERS)}"
+    printed = operator.type(f"yakt init cluster {servers} --release-version {release_version}", after="")
     # Nobody checks a cluster before its servers have started, or renews certificates on the first day.
     operator.follow_printed(re.sub(r".*(yakt check|renew cluster|--renew).*\n", "", printed))
     cluster.wait_for("health", "ready=true")
@@ -26,7 +27,7 @@ def set_up(cluster, wheel, kafka=None):
     operator.follow_manual("security.md", "Clusters from `yakt init`")
     if kafka:
         cluster.wait_for(f"topic create {application.TOPIC} partitions={application.PARTITIONS}", "OK ")
-        cluster.hosts["shop"].run("systemctl start shop")
+        cluster.hosts["shop"].sudo("systemctl start shop")
         operator.type("yakt check")
 
 
@@ -35,7 +36,7 @@ def upgrade_yakt(cluster, wheel):
     for host in cluster.nodes:
         operator.follow_manual("operations.md", "Rolling upgrade", 0, 2, n1=host, VERSION=wheel.version)
         assert wheel.version in cluster.ask(f"hello --server {host}")
-    operator.type(f"/opt/yakt/bin/pip install /mnt/{wheel.file.name}")
+    operator.type(f"sudo /opt/yakt/bin/pip install /mnt/{wheel.file.name}")
     operator.follow_printed(operator.follow_manual("operations.md", "Rolling upgrade", 3))
     assert (cluster.admin.home / "cluster/admin/alerts.yml").exists()
 
@@ -46,7 +47,7 @@ def upgrade_kafka(cluster, kafka):
         software.install_kafka(cluster.hosts[host], kafka)
     operator.follow_manual("operations.md", "Upgrade Kafka", 0)
     for host in BROKERS:
-        assert f"Kafka version: {kafka.version}" in (cluster.hosts[host].root / "var/log/kafka.log").read_text()
+        assert f"Kafka version: {kafka.version}" in cluster.hosts[host].journal("kafka")
 
     hint = re.findall('hint="(.*?)"', operator.follow_manual("operations.md", "Raise the feature levels"))[-1]
     operator.type(f"yakt {hint.removeprefix('yakt ')}")
@@ -55,12 +56,12 @@ def upgrade_kafka(cluster, kafka):
 
 
 def add_node(cluster):
-    software.prepare_node(cluster.hosts["n4"], cluster.admin)
+    software.bring_wheels(cluster.hosts["n4"])
     _change_nodes(cluster, "Add a node", ["n1", "n2", "n3", "n4"])
 
 
 def move_node(cluster):
-    software.prepare_node(cluster.hosts["n5"], cluster.admin)
+    software.bring_wheels(cluster.hosts["n5"])
     _change_nodes(cluster, "Move a node", ["n1", "n2", "n4", "n5"])
     cluster.operator.words |= {"n3": "n5", "node3": "node5", "3": "5"}
 

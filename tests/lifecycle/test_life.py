@@ -13,8 +13,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 
 def test_the_procedures_work_on_nodes_without_brokers(hosts, new_wheel):
-    for host in hosts.values():
-        host.umask = 0o027  # as on a hardened machine
+    hosts.umask = 0o027  # as on a hardened machine
     cluster = Cluster(hosts, has_brokers=False)
     with cluster.task("set up", hand_edits=1):
         tasks.set_up(cluster, new_wheel)

@@ -4,7 +4,7 @@ import re
 from collections import Counter
 from typing import NamedTuple
 
-from tests.lifecycle.hosts import ADMIN, NAMES
+from tests.lifecycle.root_directory import ADMIN, NAMES
 from tests.machines import host as machine
 from tests.support import manual
 
@@ -99,7 +99,7 @@ class Operator:
     def _follow_on(self, host, step):
         if re.search(r"\b[Cc]opy", step.text):
             directory = self.hosts[ADMIN].home / "cluster" / ("clients/shop" if host == "shop" else host)
-            machine.run("cp", "-rT", directory, self.hosts[host].home)
+            machine.run("cp", "-aT", directory, self.hosts[host].home)
             self.effort["copies"] += 1
 
         # The step's text offers a service instead of a broker in the foreground.
