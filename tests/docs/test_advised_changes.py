@@ -1,6 +1,7 @@
 """Advice of HEALTH and of alerts that changes the voters or deletes files is followed, and the metadata survives."""
 
 import re
+from contextlib import suppress
 from pathlib import Path
 
 import attrs
@@ -13,6 +14,7 @@ from tests.ops.backup.commands import recover, stop_all
 from tests.raft.scripted import ScriptedCluster
 from tests.support.bad_days import ask_until, has, roles, set_fault, start_nodes, three_nodes, write
 from tests.support.cluster import ok, steady
+from tests.support.polling import until
 from yakt.config.settings import LogConfig
 from yakt.lab.dev.configs import format_config
 from yakt.node.quorum import conflicts
@@ -114,7 +116,10 @@ async def test_a_node_with_slow_syncs_then_a_second_restore_then_a_full_disk(tmp
             await write(node, f"large{number}", "x" * 30_000)
         await ok(node, "SNAPSHOT CREATE timeout=60000")
         set_fault(node, "free", 150_000)
-        assert "lower retention_bytes" in await reason_with(node, "disk_nearly_full")
+        assert "retention_bytes" not in await reason_with(node, "disk_nearly_full")  # Its history is too small.
+        set_fault(node, "free", 3_500_000)
+        await ask_until(node, "HEALTH", lambda said: "lower retention_bytes" in str(said["reasons"]))
+        log_bytes = size_of_log(data)
         linked = re.search(r"\| `disk_full` .*\[the leftovers\]\(([\w.]+)#", PAGE)[1]
         deletable = re.search(r"You may delete .*", (Path(__file__).parents[2] / "docs" / linked).read_text("utf-8"))[0]
         names = re.findall(r"`(yakt\.[^`]+)`", deletable)
@@ -128,3 +133,14 @@ async def test_a_node_with_slow_syncs_then_a_second_restore_then_a_full_disk(tmp
         node.config_path.write_text(format_config(attrs.evolve(node.config, log=LogConfig(retention_bytes=1_000_000))))
         await start_nodes(cluster, node.id)
         assert all([await has(node, name) for name in ("kept", "large0", "large49", "later")])
+        await write(node, "in-a-new-segment")
+        await ok(node, "SNAPSHOT CREATE timeout=60000")
+        await until(lambda: size_of_log(data), lambda size: size < log_bytes - 1_000_000)
+
+
+def size_of_log(data):
+    size = 0
+    for path in data.glob("__cluster_metadata-0/*.log"):
+        with suppress(FileNotFoundError):  # The node is deleting segments.
+            size += path.stat().st_size
+    return size

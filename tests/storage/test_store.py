@@ -339,9 +339,11 @@ def test_own_snapshots_and_the_size_of_the_log_after_them(directory: DirectoryUn
     batches = epoch_of(0, 1, 10)
     fill(store, batches)
     assert store.bytes_since_snapshot == sum(batch.size for batch in batches)
+    assert store.history_bytes == 0
     take_snapshot(store, 11, 1)
     past = sum(batch.size for batch in batches if batch.base_offset >= 11)
     assert store.bytes_since_snapshot == past
+    assert store.history_bytes == sum(batch.size for batch in batches) - past
     fill(store, [data(21, 1)])
     assert store.bytes_since_snapshot == past + data(21, 1).size
     given_up = store.begin_snapshot(replica(1, 21))

@@ -154,7 +154,8 @@ groups:
           summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
           description: >-
             A node stops when its disk is full. On its machine, `du -xsh /var/lib/yakt` shows what the node uses. Free the
-            space that others use, or make the file system larger; delete nothing in the data directory.
+            space that others use, or make the file system larger; delete nothing in the data directory. If a broker
+            shares the volume, see docs/full-disks.md.
 
       - alert: YaktSlowSyncs
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(yakt_fsync_seconds_bucket[5m]))) > 0.1

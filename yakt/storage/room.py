@@ -14,6 +14,8 @@ RESERVE_INODES = 64
 
 HEALTH warns below the same size.
 """
+_HISTORY_BYTES_MIN = 512 << 10
+"""The log is deleted in whole segments, so about this much of it can stay under any retention."""
 _BLOCK = b"\xff" * 4096
 
 
@@ -25,6 +27,11 @@ def can_spare(space: Space, size: int) -> bool:
     if space.total_inodes and space.free_inodes < min(space.total_inodes // 5, RESERVE_INODES):
         return False
     return not space.total_bytes or space.free_bytes - size >= min(space.total_bytes // 5, RESERVE_BYTES)
+
+
+def would_lower_retention_help(history_bytes: int, *, missing_bytes: int) -> bool:
+    """Whether a node can free the missing space by deleting its history."""
+    return history_bytes - _HISTORY_BYTES_MIN >= missing_bytes
 
 
 def why_no_room(files: FileSystem) -> str | None:

@@ -427,6 +427,12 @@ class Store:
         """The size of the log after the end of the newest snapshot, or of the whole log if there is none."""
         return self._since_snapshot + self._log.appended_bytes - self._appended_then
 
+    @property
+    def history_bytes(self) -> int:
+        """The size of the log and the snapshots before the newest snapshot. A retention can delete nothing else."""
+        older_snapshots = sum(size for _, size in self._snapshots.sizes[:-1])
+        return older_snapshots + self._log.size - self.bytes_since_snapshot
+
     def is_snapshot_damaged(self, snapshot_id: OffsetAndEpoch) -> bool:
         """Whether damage was found in this snapshot. If so, `begin_snapshot` accepts its id again."""
         return self._snapshots.is_damaged(snapshot_id)

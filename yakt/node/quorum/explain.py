@@ -28,7 +28,7 @@ from yakt.queries.isr_history import IsrHistory
 from yakt.raft.distances import LONG_LINK_S
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 from yakt.raft.trust.rules import SIDELINED, is_repair
-from yakt.storage.room import RESERVE_BYTES
+from yakt.storage.room import RESERVE_BYTES, would_lower_retention_help
 
 _ROLES = {"prospective": "is asking the other voters for pre-votes", "candidate": "is a candidate"}
 _AFTER_ONE_NODE = (
@@ -380,16 +380,21 @@ def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] |
 
     total, free = disk_bytes or (0, 0)
     newest = store.newest_snapshot
+    needed = min(total // 5, RESERVE_BYTES) + 2 * (0 if newest is None else newest.size)
     if verdicts.lacks_room:
         text = (
             f"the data directory of this node, {me}, has no space for a new file, and the node will shut down when it "
             "needs one: see its log for the cause; free some space, but delete nothing in the data directory"
         )
         found.append(Reason(ReasonCode.DISK_FULL, text))
-    elif total and free < min(total // 5, RESERVE_BYTES) + 2 * (0 if newest is None else newest.size):
+    elif total and free < needed:
+        if would_lower_retention_help(store.history_bytes, missing_bytes=needed - free):
+            remedy = "lower retention_bytes in [log]"
+        else:
+            remedy = "enlarge the volume (docs/full-disks.md)"
         text = (
             f"the disk of this node, {me}, is nearly full, and the node will shut down when it is full: free some "
-            "space, or lower retention_bytes in [log]; delete nothing in the data directory"
+            f"space, or {remedy}; delete nothing in the data directory"
         )
         found.append(Reason(ReasonCode.DISK_NEARLY_FULL, text))
     return found
