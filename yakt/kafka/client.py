@@ -18,8 +18,10 @@ from yakt.kafka import apis, codec, scram_client
 from yakt.kafka.apis import Api
 from yakt.kafka.messages import connections as wire
 from yakt.kafka.sasl import PLAIN
+from yakt.metadata.certificates import Validity
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
+from yakt.net.chain import period_of
 from yakt.net.connect_errors import connect_error
 from yakt.wire.frame import FrameDecoder, encode_frame
 
@@ -169,6 +171,18 @@ class Connection:
     def close(self) -> None:
         """End the connection at once."""
         self._socket.close()
+
+    def certificate_validity(self) -> Validity | None:
+        """The period of the server's certificate, or of its CA if that ends earlier. None without TLS."""
+        if not isinstance(self._stream, trio.SSLStream):
+            return None
+        # Python has no public method for the chain before 3.13, and Trio forwards none.
+        chain = self._stream._ssl_object._sslobj.get_verified_chain()  # type: ignore[attr-defined]
+        periods = []
+        for depth, certificate in enumerate(chain or ()):
+            begins_at, expires_at = period_of(certificate.get_info())
+            periods.append(Validity(int(begins_at), int(expires_at), is_authority=depth > 0))
+        return min(periods, key=lambda period: period.expires_at, default=None)
 
     def offers(self, api: Api) -> bool:
         """Whether both sides know a version of this API."""

@@ -79,7 +79,7 @@ async def test_the_advice_ends_the_risks_of_a_kafka_cluster(kafka_tools, tmp_pat
     (tmp_path / "ann").write_text(ANN)
     as_admin = "--bootstrap-server", brokers[0].address
     as_ann = "--bootstrap-server", f"127.0.0.1:{ports[3]}", "--command-config", str(tmp_path / "ann")
-    look = partial(in_thread, check, *as_admin)
+    look = partial(in_thread, check, *as_admin, "--ignore", "broker_disk_full")  # This machine's disk may be full.
 
     async with trio.open_nursery() as nursery:
         try:

@@ -26,7 +26,7 @@ CHECK = (
             Option(
                 key="examples",
                 type=Integer(1, EXAMPLES_MAX),
-                text="how many topics each finding and its commands name (default: 3)",
+                text="how many topics or brokers each finding and its commands name (default: 3)",
             ),
         ),
         works_ms=WHAT_IF_MS,
@@ -35,8 +35,8 @@ CHECK = (
         notes=(
             "The worst finding comes first. Its severity is risk, unchecked or note.",
             "Any risk or unchecked part that is not ignored gives safe=false, and exit status 5.",
-            "With --bootstrap-server and --command-config, the command line checks the features and topics of any "
-            "Kafka cluster.",
+            "With --bootstrap-server and --command-config, the command line checks the features, topics and brokers "
+            "of any Kafka cluster.",
         ),
         examples=(Example(line="CHECK ignore=few_voters,no_metrics", text="accept two risks of a small cluster"),),
     ),

@@ -19,6 +19,7 @@ from yakt.kafka.client import (
     open_connection,
 )
 from yakt.kafka.messages.replicas import MetadataRequest, MetadataResponse
+from yakt.metadata.certificates import Validity
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 
@@ -114,6 +115,10 @@ class BrokerLinks:
     def awaited_server(self) -> str | None:
         """The KDC or token endpoint that holds up all logins now, if there is one."""
         return None if self._settings.user is None else self._settings.user.awaited_server
+
+    def certificate_at(self, address: Address) -> Validity | None:
+        """The validity of the certificate of a broker that has just answered. None without TLS."""
+        return self._connections[address].certificate_validity()
 
     def close(self) -> None:
         """End all connections."""

@@ -19,17 +19,20 @@ from yakt.kafka.messages.cluster import DescribeClusterBroker, DescribeQuorumRes
 from yakt.kafka.messages.replicas import MetadataResponseTopic
 from yakt.kafka.messages.topics import OngoingPartitionReassignment
 from yakt.metadata import records as r
+from yakt.metadata.certificates import Validity
 from yakt.metadata.directories import LOST, MIGRATING, directory_of_broker
 from yakt.metadata.features import KRAFT_VERSION
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
+from yakt.ops.brokers.model import LogDir
 from yakt.ops.follow.quorum_rows import quorum_answer, voter_reports
 from yakt.queries import what_if
 from yakt.queries.quorum_outlook import Outlook, Reports, survey
 
 Eligible: TypeAlias = dict[tuple[str, int], tuple[tuple[int, ...], tuple[int, ...]]]
 """The ELR and the last known ELR of the partitions that have either."""
+AUTHORIZER = "authorizer.class.name"
 REPLICA_LAG = "replica.lag.time.max.ms"
 DEFAULT_REPLICATION = "default.replication.factor"
 PERMISSIONS = "the user in --command-config needs Describe and DescribeConfigs on the cluster and on all topics"
@@ -111,6 +114,18 @@ class Description(msgspec.Struct, frozen=True, kw_only=True):
     def has_topic_ids(self) -> bool:
         """False for older clusters in ZooKeeper mode, whose topics get placeholders in the image."""
         return all(topic.topic_id != ZERO_UUID for topic in self.topics)
+
+
+class Inspection(msgspec.Struct, kw_only=True):
+    """What brokers have told about themselves, by their ids. A broker that has not told something is missing there."""
+
+    configs: dict[int, dict[str, EffectiveConfig]] = {}
+    log_dirs: dict[int, list[LogDir]] = {}
+    """The directories, without the sizes of their replicas."""
+    topic_sizes: dict[tuple[int, str], Mapping[str, int]] = {}
+    """The bytes of each topic, by broker and directory."""
+    certificates: dict[int, Validity] = {}
+    doubts: list[Doubt] = []
 
 
 class DescribedCluster:

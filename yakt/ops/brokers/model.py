@@ -35,6 +35,13 @@ class LogDir(NamedTuple):
     is_failed: bool = False
 
     @property
+    def percent_full(self) -> int | None:
+        """The share of the volume that the broker cannot fill any more, rounded down. None if it is unknown."""
+        if self.is_failed or self.usable_bytes is None or not self.total_bytes:
+            return None
+        return 100 * (self.total_bytes - self.usable_bytes) // self.total_bytes
+
+    @property
     def takes_replicas(self) -> bool:
         """Whether Kafka can create a replica here."""
         return not (self.is_cordoned or self.is_failed)
@@ -43,6 +50,12 @@ class LogDir(NamedTuple):
 def undescribed(directories: Iterable[LogDir], described_topics: Container[str]) -> list[PartitionName]:
     """The stored replicas whose topics Metadata has left out, as it does with those that the user may not describe."""
     return [name for one in directories for name in one.sizes if name[0] not in described_topics]
+
+
+def format_size(count: int) -> str:
+    """A number of bytes for a person, such as `1.5 GiB`."""
+    power = min(max(count.bit_length() - 1, 0) // 10, 4)
+    return f"{count / 1024**power:.1f} {'KMGT'[power - 1]}iB" if power else f"{count} B"
 
 
 def some_partitions(names: list[PartitionName]) -> str:

@@ -17,15 +17,15 @@ from yakt.client.servers import parse_addresses
 from yakt.errors import RefusedError
 from yakt.line.grammar import parse
 from yakt.metadata.answers import Answer, Result
-from yakt.metadata.entities import TopicPartition
+from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.printable import printable
 from yakt.metadata.queries import CheckCluster, Explain
 from yakt.metadata.request import Request
-from yakt.net.address import Address
 from yakt.ops.brokers.broker_links import ContactLost, Unreachable
 from yakt.ops.brokers.check import check_cluster
 from yakt.ops.brokers.cluster_arguments import open_links
-from yakt.ops.brokers.description import DescribedCluster, Description
+from yakt.ops.brokers.description import DescribedCluster, Description, Inspection
+from yakt.ops.brokers.inspection import answering_brokers, inspect_brokers, inspect_disks
 from yakt.ops.brokers.liveness import Prober, supported_features
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.brokers.reads import Read, Reads, read_of
@@ -58,11 +58,11 @@ def run(words: Sequence[str]) -> int:
                 return trio.run(_check, arguments, request.command)
             read, min_offset = read_of(request)
             if reads is None:
-                description, replica_logs = trio.run(_describe, arguments, read)
+                description, replica_logs, disks = trio.run(_describe, arguments, read)
                 warnings.extend(doubt.text for doubt in description.doubts)
                 for caveat in description.caveats:
                     complain(f"yakt: warning: {caveat}")
-                reads = Reads(DescribedCluster(description), time.time_ns() // 1_000_000, replica_logs)
+                reads = Reads(DescribedCluster(description), time.time_ns() // 1_000_000, replica_logs, disks)
             found = reads.answer(read, min_offset)
         except RefusedError as refusal:
             return refusal
@@ -92,24 +92,22 @@ def _cluster_arguments(command: TypedCommand) -> argparse.Namespace:
     return argparse.Namespace(bootstrap_server=parse_addresses(options["--bootstrap-server"]), command_config=path)
 
 
-async def _describe(arguments: argparse.Namespace, read: Read) -> tuple[Description, ReplicaLogs]:
+async def _describe(arguments: argparse.Namespace, read: Read) -> tuple[Description, ReplicaLogs, Inspection | None]:
     async with open_links(arguments, "yakt") as links:
         description = await describe_cluster(Prober(links))
         if isinstance(read, Explain) and isinstance(read.subject, TopicPartition):
-            return description, await ask_replicas(links, description, read.subject)
-        return description, NOT_ASKED
+            return description, await ask_replicas(links, description, read.subject), None
+        if isinstance(read, Explain) and isinstance(read.subject, Entity):
+            return description, NOT_ASKED, await inspect_disks(links, description, int(read.subject.name))
+        return description, NOT_ASKED, None
 
 
 async def _check(arguments: argparse.Namespace, question: CheckCluster) -> Answer:
     async with open_links(arguments, "yakt") as links:
         description = await describe_cluster(Prober(links))
-        silent = {doubt.broker for doubt in description.doubts}
-        answering = {
-            broker_id: Address(broker.host, broker.port)
-            for broker_id, broker in description.brokers.items()
-            if not broker.is_fenced and broker_id not in silent
-        }
+        answering = answering_brokers(description)
         supported = await supported_features(links, answering)
+        inspection = await inspect_brokers(links, answering, question.examples)
     for caveat in description.caveats:
         complain(f"yakt: warning: {caveat}")
-    return check_cluster(description, supported, question)
+    return check_cluster(description, supported, inspection, question, time.time())

@@ -9,8 +9,10 @@ from yakt.ids import Instant
 from yakt.image.access import UNRESTRICTED
 from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.metadata.entities import Entity
 from yakt.metadata.request import Request
-from yakt.ops.brokers.description import DescribedCluster
+from yakt.ops.brokers.description import DescribedCluster, Inspection
+from yakt.ops.brokers.disk_findings import explain_volumes
 from yakt.ops.follow.quorum_rows import quorum_answer
 from yakt.queries import explain, what_if
 from yakt.queries.answer import answer
@@ -58,10 +60,17 @@ def read_of(request: object) -> tuple[Read, int]:
 class Reads:
     """Answers all pages of one command from the same state. `wall_ms` is the time of the description."""
 
-    def __init__(self, cluster: DescribedCluster, wall_ms: int, replica_logs: ReplicaLogs = NOT_ASKED) -> None:
+    def __init__(
+        self,
+        cluster: DescribedCluster,
+        wall_ms: int,
+        replica_logs: ReplicaLogs = NOT_ASKED,
+        disks: Inspection | None = None,
+    ) -> None:
         self._cluster = cluster
         self._wall_ms = wall_ms
         self._replica_logs = replica_logs
+        self._disks = disks
         self._forecast: what_if.Forecast | None = None
 
     def answer(self, read: Read, min_offset: int = 0) -> Answer:
@@ -111,6 +120,8 @@ class Reads:
             replica_logs=self._replica_logs,
         )
         lines = explain.entity(cluster.image, context, read.subject)
+        if self._disks is not None and isinstance(read.subject, Entity):
+            lines += explain_volumes(cluster.description, self._disks, int(read.subject.name))
         return Answer({"offset": cluster.description.offset}, [Row("text", {"text": line}) for line in lines])
 
 

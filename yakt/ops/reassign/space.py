@@ -8,6 +8,7 @@ moves through, the largest first, and postpones a move until the moves before it
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from yakt.metadata.printable import printable
+from yakt.ops.brokers.model import format_size as format_size
 from yakt.ops.reassign.model import Entry, LogDir, PartitionName, name_of, named_directory, new_brokers
 
 MAX_DISK_USE = 95.0
@@ -28,12 +29,6 @@ def directories_for(entry: Entry, broker: int, directories: Sequence[LogDir]) ->
     name, named = name_of(entry), named_directory(entry, broker)
     holding = [one for one in directories if name in one.sizes]
     return holding or [one for one in directories if one.takes_replicas and named in (None, one.path)]
-
-
-def format_size(count: int) -> str:
-    """A number of bytes for a person, such as `1.5 GiB`."""
-    power = min(max(count.bit_length() - 1, 0) // 10, 4)
-    return f"{count / 1024**power:.1f} {'KMGT'[power - 1]}iB" if power else f"{count} B"
 
 
 class Forecast:

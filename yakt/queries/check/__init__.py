@@ -39,10 +39,10 @@ class Check:
         if self._facts.sees_cluster and self._facts.is_at_node:
             yield from self._access.work_out()
 
-    def answer(self) -> Answer:
-        """The findings, the worst first, and the verdict."""
+    def answer(self, further: Sequence[Finding] = ()) -> Answer:
+        """The findings, the worst first, and the verdict. `further` are those that only the caller can make."""
         ignore = self._question.ignore
-        found = sorted(self._findings(), key=lambda finding: CODES.index(finding.code))
+        found = sorted([*self._findings(), *further], key=lambda finding: CODES.index(finding.code))
         shown = [finding for finding in found if finding.code not in ignore]
 
         risks = [finding.code.value for finding in shown if isinstance(finding.code, Risk)]

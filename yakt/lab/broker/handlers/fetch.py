@@ -198,7 +198,8 @@ def describe_log_dirs(request: logs.DescribeLogDirsRequest, call: Call) -> logs.
     replicas = call.shared.replicas
     wanted = {(topic.topic, number) for topic in request.topics or () for number in topic.partitions}
     topics = defaultdict(list)
-    for row in call.image.partitions.of_broker(call.broker_id):
+    asks_only_for_volumes = request.topics is not None and not wanted
+    for row in () if asks_only_for_volumes else call.image.partitions.of_broker(call.broker_id):
         if request.topics is None or (row.topic, row.partition) in wanted:
             size = replicas.partitions[row.key].logs[call.broker_id].size
             topics[row.topic].append(logs.DescribeLogDirsPartition(row.partition, size))

@@ -1,0 +1,107 @@
+"""The findings about what brokers tell of themselves. tests/kafka/real/test_broker_risks.py has real brokers."""
+
+import pytest
+from msgspec.structs import replace
+
+from tests.ops.brokers.descriptions import described
+from yakt.image.effective_configs import ConfigSource, EffectiveConfig
+from yakt.metadata.certificates import Validity
+from yakt.metadata.queries import CheckCluster
+from yakt.ops.brokers.check import check_cluster
+from yakt.ops.brokers.description import PERMISSIONS, Doubt, Inspection
+from yakt.ops.brokers.model import LogDir
+
+CLUSTER = described([[11, 12]], count=2)
+DAY = 86400
+MS, HOURS, POLICY = "log.retention.ms", "log.retention.hours", "log.cleanup.policy"
+AFTER = "log.message.timestamp.after.max.ms"
+UNLIMITED = 2**63 - 1
+
+
+def findings(cluster=CLUSTER, **told):
+    answer = check_cluster(cluster, {}, Inspection(**told), CheckCluster(), 0)
+    return {row.pairs["code"]: row.pairs for row in answer.rows}
+
+
+def difference(*files, source=ConfigSource.STATIC, cluster=CLUSTER):
+    configs = [{key: EffectiveConfig(str(value), source) for key, value in file.items()} for file in files]
+    return findings(cluster, configs=dict(enumerate(configs, 11))).get("broker_defaults_differ")
+
+
+def changes(finding):
+    return [command.partition("brokers --entity-")[2].replace(" --add-config", "") for command in finding["commands"]]
+
+
+def disk(path="/data", free=500):
+    return LogDir(path, {}, free, False, 1000)
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        ({HOURS: 720}, {MS: 720 * 3_600_000, HOURS: 168}),
+        ({HOURS: -1}, {MS: -1}),
+        ({POLICY: "compact,delete"}, {POLICY: "delete, compact"}),
+        ({AFTER: UNLIMITED, "log.message.timestamp.difference.max.ms": 5}, {AFTER: 5}),
+    ],
+)
+def test_other_spellings_of_one_value_are_no_risk(files):
+    assert difference(*files) is None
+
+
+def test_the_defaults_of_releases_are_a_risk_only_if_somebody_has_set_them():
+    files = {AFTER: UNLIMITED}, {AFTER: 3_600_000}
+    assert difference(*files, source=ConfigSource.DEFAULT) is None
+    assert changes(difference(*files)) == [f"default {AFTER}={UNLIMITED}"]
+
+
+@pytest.mark.parametrize(
+    ("key", "values", "expected"),
+    [
+        (HOURS, (168, -1), [f"default {MS}=-1"]),
+        (POLICY, ("compact", "compact,delete"), [f"default {POLICY}=compact"]),
+        (POLICY, ("compact", "delete"), []),
+        (POLICY, ("", "delete"), []),
+        ("log.message.timestamp.type", ("CreateTime", "LogAppendTime"), []),
+        ("offsets.retention.minutes", (1, 2), []),
+    ],
+)
+def test_a_command_is_printed_only_for_a_dynamic_value_that_keeps_the_most(key, values, expected):
+    assert changes(difference(*({key: value} for value in values))) == expected
+
+
+def test_no_command_overrides_the_file_of_a_broker_that_is_down():
+    cluster = described([[11, 12, 13]], count=3, fenced=[13])
+    assert changes(difference({MS: 9}, {MS: 5}, cluster=cluster)) == [f"name 12 {MS}=9"]
+
+
+def test_a_volume_is_full_from_85_percent_and_hidden_topics_are_not_named():
+    log_dirs = {11: [disk("/a", 151), disk("/b", 151)], 12: [disk("/a", 150), disk("/b")]}
+    sizes = {(12, "/a"): {"secret": 700, "orders": 100}, (12, "/b"): {"orders": 400}}
+    finding = findings(log_dirs=log_dirs, topic_sizes=sizes)["broker_disk_full"]
+    assert finding["examples"] == [12]
+    assert "/a is 85 % full (150 B of 1000 B free); largest topics: orders (100 B)." in finding["consequence"]
+
+
+@pytest.mark.parametrize("path", ["/tmp", "/tmp/kraft-combined-logs", "/var/tmp/k", "/opt/../tmp/k", r"C:\tmp\k"])
+def test_a_temporary_directory_is_only_a_note_on_loopback(path):
+    cluster = replace(CLUSTER, brokers={**CLUSTER.brokers, 12: replace(CLUSTER.brokers[12], host="localhost")})
+    found = findings(cluster, log_dirs={11: [disk(path)], 12: [disk(path)]})
+    assert found["log_dir_temporary"]["examples"] == [11]
+    assert found["local_log_dir_temporary"]["examples"] == [12]
+
+
+def test_similar_paths_are_not_temporary():
+    assert "log_dir_temporary" not in findings(log_dirs={11: [disk("/tmpdata"), disk("/data/tmp/k")]})
+
+
+def test_renewing_is_not_advised_if_the_ca_expires():
+    certificates = {11: Validity(0, 15 * DAY), 12: Validity(0, 13 * DAY, is_authority=True)}
+    finding = findings(certificates=certificates)["broker_certificate_expiry"]
+    assert finding["examples"] == [12]
+    assert finding["advice"].startswith("Rotate the CA")
+
+
+@pytest.mark.parametrize(("text", "code"), [(PERMISSIONS, "not_permitted"), ("no answer", "state_unknown")])
+def test_what_a_broker_does_not_tell_is_unchecked(text, code):
+    assert findings(doubts=[Doubt(text)]).keys() - findings().keys() == {code}

@@ -1,0 +1,147 @@
+"""What CHECK says about the defaults, authorizers and certificates that brokers have reported. Pure."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+
+from yakt.image.effective_configs import ConfigSource
+from yakt.metadata.broker_keys import BROKER_SYNONYMS
+from yakt.metadata.certificates import NOTICE_MAX_S
+from yakt.metadata.entities import Entity
+from yakt.metadata.findings import Finding, Risk
+from yakt.metadata.printable import printable
+from yakt.metadata.retention import OFFSETS_RETENTION
+from yakt.net.chain import format_time
+from yakt.ops.brokers.defaults import TIMESTAMP_BOUNDS, TIMESTAMP_DIFFERENCE, Value, effective_values, safest_value
+from yakt.ops.brokers.description import AUTHORIZER, Inspection
+from yakt.queries.check.advice import ALL_BROKERS, set_config
+from yakt.queries.check.brokers import brokers_have
+from yakt.queries.check.facts import Facts
+
+_TOPIC_KEYS = {broker_key: topic_key for topic_key, broker_key in BROKER_SYNONYMS.items()}
+
+
+def findings(inspection: Inspection, facts: Facts, named_max: int, now: float) -> Iterator[Finding]:
+    """`now` is in seconds since 1970. A list in a finding names up to `named_max` brokers."""
+    yield from _different_defaults(inspection, facts, named_max)
+    yield from _missing_authorizers(inspection)
+    yield from _expiring_certificates(inspection, named_max, now)
+
+
+def _different_defaults(inspection: Inspection, facts: Facts, named_max: int) -> Iterator[Finding]:
+    """A default counts even if every topic has a value of its own, because the next topic may have none."""
+    disputed = _disputed_defaults(inspection)
+    if not disputed:
+        return
+
+    affected: set[int] = set()
+    commands: list[str] = []
+    advice = []
+    for key, values in disputed.items():
+        safest = safest_value(key, values.values())
+        deviating = [broker_id for broker_id, value in values.items() if value != safest]
+        affected.update(deviating)
+        if safest is None:
+            advice.append(
+                f"No value of {key} suits every topic: set {_TOPIC_KEYS[key]} on each topic first, and then give all "
+                "brokers the same default."
+            )
+        elif key == OFFSETS_RETENTION.key:
+            advice.append(f"Set {key}={safest} in the brokers' files, and restart them one at a time.")
+        else:
+            commands += [set_config(facts, owner, key, safest) for owner in _owners(inspection, facts, key, deviating)]
+    if commands:
+        # A starting broker schedules its first deletion, after log.initial.task.delay.ms, before it applies the
+        # stored configs. So this advice must precede any that restarts a broker.
+        storing = (
+            "The commands store the values that keep the most records, which can take more disk space. Before any "
+            "restart, put them into the brokers' files too: a broker that starts can still delete by its file."
+        )
+        advice.insert(0, storing)
+
+    details = " ".join(f"{key} is {_who_has_what(values, named_max)}." for key, values in disputed.items())
+    yield Finding(
+        Risk.BROKER_DEFAULTS_DIFFER,
+        f"{brokers_have(len(affected))} different defaults for which records are kept or accepted.",
+        f"{details} In a topic without its own value, a change of the leader can delete or refuse records.",
+        " ".join(advice),
+        commands,
+        len(affected),
+        sorted(affected),
+    )
+
+
+def _disputed_defaults(inspection: Inspection) -> dict[str, dict[int, Value]]:
+    by_key: defaultdict[str, dict[int, Value]] = defaultdict(dict)
+    configured: set[str] = set()
+    for broker_id, configs in sorted(inspection.configs.items()):
+        configured.update(key for key, config in configs.items() if config.source != ConfigSource.DEFAULT)
+        for key, value in effective_values({key: config.value for key, config in configs.items()}).items():
+            by_key[key][broker_id] = value
+
+    # Of the compared defaults, only the bounds of timestamps depend on the release. Every upgrade to 4.0 mixes those.
+    left_to_release = {key for key in TIMESTAMP_BOUNDS if configured.isdisjoint((key, TIMESTAMP_DIFFERENCE))}
+    return {key: own for key, own in by_key.items() if len(set(own.values())) > 1 and key not in left_to_release}
+
+
+def _owners(inspection: Inspection, facts: Facts, key: str, deviating: list[int]) -> list[Entity]:
+    """Where to store the safest value. No override is deleted, so the commands are safe in any order or part."""
+    if facts.brokers.keys() - inspection.configs.keys():
+        # A cluster default would also override the file of a broker that has not answered, and may keep even more.
+        return [Entity("broker", str(broker_id)) for broker_id in deviating]
+
+    owners = [ALL_BROKERS]
+    for broker_id in deviating:
+        config = inspection.configs[broker_id].get(key)
+        if config is not None and config.source == ConfigSource.BROKER:
+            owners.append(Entity("broker", str(broker_id)))
+    return owners
+
+
+def _who_has_what(values: Mapping[int, Value], named_max: int) -> str:
+    holders = defaultdict(list)
+    for broker_id, value in values.items():
+        holders[value].append(str(broker_id))
+    clauses = []
+    for value, brokers in holders.items():
+        noun = "broker" if len(brokers) == 1 else "brokers"
+        more = f" and {len(brokers) - named_max} more" if len(brokers) > named_max else ""
+        clauses.append(f"{printable(str(value)) or 'empty'} on {noun} {', '.join(brokers[:named_max])}{more}")
+    return "; ".join(clauses)
+
+
+def _missing_authorizers(inspection: Inspection) -> Iterator[Finding]:
+    classes = {broker: own[AUTHORIZER].value for broker, own in sorted(inspection.configs.items()) if AUTHORIZER in own}
+    lacking = [broker_id for broker_id, name in classes.items() if not name]
+    having = [broker_id for broker_id, name in classes.items() if name]
+    if lacking and having:
+        yield Finding(
+            Risk.BROKER_AUTHORIZER_MISSING,
+            f"{brokers_have(len(lacking))} no authorizer.",
+            "Other brokers enforce ACLs, but any client can read and write the partitions that such a broker leads.",
+            f"Make sure that all applications have ACLs. Then copy {AUTHORIZER}, super.users and "
+            f"allow.everyone.if.no.acl.found from the file of broker {having[0]}, and restart one broker at a time.",
+            count=len(lacking),
+            examples=lacking,
+        )
+
+
+def _expiring_certificates(inspection: Inspection, named_max: int, now: float) -> Iterator[Finding]:
+    ends = sorted((validity.expires_at, broker_id) for broker_id, validity in inspection.certificates.items())
+    expiring = [broker_id for expires_at, broker_id in ends if expires_at - now <= NOTICE_MAX_S]
+    if not expiring:
+        return
+    sentences = []
+    for broker_id in expiring[:named_max]:
+        validity = inspection.certificates[broker_id]
+        kind = "CA" if validity.is_authority else "certificate"
+        sentences.append(f"The {kind} of broker {broker_id} expires at {format_time(validity.expires_at)}.")
+    has_authority = any(inspection.certificates[broker_id].is_authority for broker_id in expiring)
+    remedy = "Rotate the CA" if has_authority else "Renew it (for a cluster from init: yakt init DIR --renew)"
+    yield Finding(
+        Risk.BROKER_CERTIFICATE_EXPIRY,
+        f"{brokers_have(len(expiring))} a certificate that expires within two weeks.",
+        " ".join([*sentences, "After that, no client can connect to this listener."]),
+        f"{remedy}, install the new files, and restart the brokers one at a time.",
+        count=len(expiring),
+        examples=expiring,
+    )
