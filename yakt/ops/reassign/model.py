@@ -27,6 +27,16 @@ class Topic(NamedTuple):
     """The leader, or -1, of the partitions that are not led by their preferred leader."""
 
 
+class Retentions(NamedTuple):
+    """The settings by which brokers delete records."""
+
+    defaults: Mapping[int, Mapping[str, int | str]] = {}
+    unknown: Mapping[int, str] = {}
+    """Why a live broker has not told its defaults."""
+    topics: Mapping[str, Mapping[str, str | None]] = {}
+    """The values that topics set themselves. They are read only if the defaults differ."""
+
+
 class Storage(NamedTuple):
     """What the brokers report about their disks."""
 
@@ -34,6 +44,7 @@ class Storage(NamedTuple):
     """The directories of the brokers that have answered, with all their replicas. Those on one volume are merged."""
     sizes: Mapping[PartitionName, int]
     """The size of each partition's largest replica. A partition whose brokers are all down is missing."""
+    retentions: Retentions = Retentions()
 
 
 class Assignment(NamedTuple):

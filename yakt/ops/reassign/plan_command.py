@@ -20,6 +20,7 @@ from yakt.ops.reassign.model import Assignment, Broker, Replicas, Topic
 from yakt.ops.reassign.planner import effects, planning
 from yakt.ops.reassign.planner.effects import Effects
 from yakt.ops.reassign.planner.goals import Goals
+from yakt.ops.reassign.retention import retention_warnings
 from yakt.ops.reassign.space import MAX_DISK_USE, format_size
 
 PROGRESS_S = 0.3
@@ -140,6 +141,9 @@ def _plan(arguments: argparse.Namespace, goals: Goals, terminal: Terminal) -> No
     terminal.end(end)
     for text in effects.warnings(assignment, goals, plan, counts):
         complain(f"yakt: warning: {text}")
+    if assignment.storage is not None:
+        for text in retention_warnings(plan.entries, assignment.storage.retentions):
+            complain(f"yakt: warning: {text}")
 
 
 # --- arguments

@@ -28,6 +28,7 @@ from yakt.ops.brokers.admin import Admin, Failure, LogDir, PartitionName, Partit
 from yakt.ops.brokers.cluster_arguments import all_rows, open_admin, open_node
 from yakt.ops.brokers.model import undescribed
 from yakt.ops.reassign.model import Assignment, Broker, Storage, Topic
+from yakt.ops.reassign.retention import read_retentions
 from yakt.ops.reassign.volumes import as_one_directory, volumes_of
 
 BROKERS_AT_ONCE = 8
@@ -95,6 +96,8 @@ async def assignment_of_brokers(admin: Admin) -> Assignment:
     registered = await admin.registered_brokers()
     storage = await _inspect_disks(admin, [one.id for one in registered.values() if not one.is_fenced])
     metadata = await admin.metadata()
+    # A broker whose disks are unknown has a warning already, and is not waited for again.
+    storage = storage._replace(retentions=await read_retentions(admin, storage.log_dirs, metadata.topics))
     if hidden := {name for own in storage.log_dirs.values() for name, _ in undescribed(own, metadata.topics)}:
         _warn(
             f"the plan leaves out topics that the brokers store but do not describe ({_some(sorted(hidden))}): unless "
@@ -146,7 +149,7 @@ async def _inspect_disks(admin: Admin, broker_ids: Sequence[int]) -> Storage:
     if failures:
         _warn(
             f"the log directories of brokers {_some(sorted(failures))} are unknown, so they count as not cordoned: "
-            f"{failures[min(failures)]}; their disk space is not checked"
+            f"{failures[min(failures)]}; their disk space is not checked, nor is their retention"
         )
     volumes = volumes_of(log_dirs)
     if sharing := sorted(broker for broker, own in volumes.items() if len(own) < len(log_dirs[broker])):

@@ -32,6 +32,7 @@ from yakt.ops.reassign.executor.states import (
 from yakt.ops.reassign.executor.throttler import Throttler
 from yakt.ops.reassign.model import Entry, name_of, new_brokers
 from yakt.ops.reassign.plan_file import LockedPlan
+from yakt.ops.reassign.retention import brokers_to_compare, read_retentions, retention_warnings
 from yakt.ops.reassign.space import MAX_DISK_USE
 
 
@@ -100,6 +101,7 @@ class Application:
         unstarted = waiting + [entry for entry, state in states if state is State.DONE and not new_brokers(entry)]
         if named := refusals.named_replicas(unstarted):
             self._report.warnings(refusals.check_directories(unstarted, await admin.describe_log_dirs(named)))
+        await self._compare_retentions(moving + waiting, seen)
         await self._check_space(moving, waiting, seen)
         await self._handovers.begin(moving + waiting, seen)
         if self._throttler.ledger.rate is not None and any(map(new_brokers, moving + waiting)):
@@ -114,6 +116,11 @@ class Application:
             await cancel_moves(admin, half_cancelled, started)
         await self._throttler.prepare(moving, [entry for entry in waiting if new_brokers(entry)], seen.metadata.brokers)
         return seen
+
+    async def _compare_retentions(self, entries: list[Entry], seen: Observation) -> None:
+        if brokers := sorted(brokers_to_compare(entries).intersection(seen.metadata.brokers)):
+            retentions = await read_retentions(self._admin, brokers, {entry.topic for entry in entries})
+            self._report.warnings(retention_warnings(entries, retentions))
 
     async def _check_space(self, moving: list[Entry], waiting: list[Entry], seen: Observation) -> None:
         log_dirs = await self._measure(moving + waiting, seen, with_old=True)

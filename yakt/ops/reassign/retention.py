@@ -1,0 +1,131 @@
+"""Warns before a partition goes to a broker that would keep less of it than one of its present brokers does.
+
+A new preferred leader counts like a new replica: once it leads, its followers delete whatever it has deleted.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from typing import NamedTuple
+
+from yakt.metadata import retention
+from yakt.metadata.printable import printable
+from yakt.metadata.retention import CLEANUP_POLICY, parse_policy
+from yakt.ops.brokers.admin import Admin, Failure, Resource
+from yakt.ops.brokers.defaults import KEYS, Value, effective_values
+from yakt.ops.brokers.model import some_partitions
+from yakt.ops.reassign.model import Entry, PartitionName, Retentions, name_of, new_brokers
+
+WARNINGS_MAX = 10
+_TOPIC_POLICY = "cleanup.policy"
+_LIMITS = {
+    retention.RETENTION_MS.key: ("retention.ms", "delete"),
+    retention.RETENTION_BYTES.key: ("retention.bytes", "delete"),
+    retention.TOMBSTONE_RETENTION.key: ("delete.retention.ms", "compact"),
+    retention.COMPACTION_LAG.key: ("min.compaction.lag.ms", "compact"),
+}
+"""For each limit, the topic config that overrides it, and the cleanup policy under which it has an effect."""
+_TOPIC_KEYS = (_TOPIC_POLICY, *(topic_key for topic_key, _ in _LIMITS.values()))
+
+_Defaults = Mapping[int, Mapping[str, Value]]
+
+
+class _Shortfall(NamedTuple):
+    """A default by which the broker `receiver` keeps less than the broker `holder`."""
+
+    receiver: int
+    key: str
+    holder: int
+
+
+async def read_retentions(admin: Admin, brokers: Iterable[int], topics: Iterable[str]) -> Retentions:
+    """Ask these live brokers. Raises ContactLost."""
+    defaults = {}
+    unknown = {}
+    for resource, configs in (await admin.describe_configs(map(Resource.broker, brokers), KEYS)).items():
+        if isinstance(configs, Failure):
+            unknown[int(resource.name)] = str(configs)
+        else:
+            properties = {key: config.value for key, config in configs.items() if config.value is not None}
+            defaults[int(resource.name)] = effective_values(properties)
+
+    own = {}
+    distinct = {tuple(values.get(key) for key in (CLEANUP_POLICY, *_LIMITS)) for values in defaults.values()}
+    if len(distinct) > 1:
+        for resource, configs in (await admin.describe_configs(map(Resource.topic, topics), _TOPIC_KEYS)).items():
+            if not isinstance(configs, Failure):
+                own[resource.name] = {key: config.value for key, config in configs.items() if config.is_own}
+    return Retentions(defaults, unknown, own)
+
+
+def brokers_to_compare(entries: Sequence[Entry]) -> set[int]:
+    """The old and new brokers of the entries that give a broker a replica or the preferred leadership."""
+    return {broker for entry in entries if _receivers(entry) for broker in (*entry.replicas, *(entry.was or ()))}
+
+
+def retention_warnings(entries: Sequence[Entry], retentions: Retentions) -> list[str]:
+    """One warning for each broker and default, and one for all brokers whose defaults are unknown."""
+    warnings = []
+    if unknown := sorted(brokers_to_compare(entries).intersection(retentions.unknown)):
+        others = f" and {len(unknown) - 1} more" if len(unknown) > 1 else ""
+        reason = retentions.unknown[unknown[0]]
+        warnings.append(f"the retention of broker {unknown[0]}{others} is unknown, and was not compared: {reason}")
+
+    defaults = retentions.defaults
+    affected: defaultdict[tuple[int, str], dict[PartitionName, int]] = defaultdict(dict)
+    for entry, (receiver, key, holder) in _shortfalls(entries, defaults):
+        if _applies(key, entry.topic, retentions.topics.get(entry.topic), defaults[receiver]):
+            affected[receiver, key].setdefault(name_of(entry), holder)
+
+    for (receiver, key), holders in sorted(affected.items())[:WARNINGS_MAX]:
+        holder = next(iter(holders.values()))
+        warnings.append(
+            f"broker {receiver} would delete records of {some_partitions(list(holders))} that are kept now: its {key} "
+            f"is {defaults[receiver][key]}, but broker {holder} has {defaults[holder][key]}; first make the brokers "
+            "agree, as `yakt check --bootstrap-server` advises"
+        )
+    if len(affected) > WARNINGS_MAX:
+        warnings.append(f"further brokers or defaults would delete records too: {len(affected) - WARNINGS_MAX} more")
+    return list(map(printable, warnings))
+
+
+def _receivers(entry: Entry) -> set[int]:
+    receivers = set(new_brokers(entry))
+    if entry.was and entry.replicas[0] != entry.was[0]:
+        receivers.add(entry.replicas[0])
+    return receivers
+
+
+def _shortfalls(entries: Sequence[Entry], defaults: _Defaults) -> Iterator[tuple[Entry, _Shortfall]]:
+    @cache
+    def between(receiver: int, holder: int) -> list[_Shortfall]:
+        keys = _keys_that_keep_less(defaults.get(receiver, {}), defaults.get(holder, {}))
+        return [_Shortfall(receiver, key, holder) for key in keys]
+
+    for entry in entries:
+        for receiver in _receivers(entry):
+            for holder in entry.was or ():
+                for shortfall in between(receiver, holder):
+                    yield entry, shortfall
+
+
+def _keys_that_keep_less(new: Mapping[str, Value], old: Mapping[str, Value]) -> Iterator[str]:
+    known = new.keys() & old.keys()
+    for key in (limit.key for limit in retention.LIMITS if limit.key in known):
+        if retention.highest((int(new[key]), int(old[key]))) != new[key]:
+            yield key
+    if CLEANUP_POLICY in known and parse_policy(str(new[CLEANUP_POLICY])) - parse_policy(str(old[CLEANUP_POLICY])):
+        yield CLEANUP_POLICY
+
+
+def _applies(key: str, topic: str, own: Mapping[str, str | None] | None, defaults: Mapping[str, Value]) -> bool:
+    """Whether one of a broker's `defaults` decides for this topic. If the topic's configs are unknown, it may."""
+    if key == retention.OFFSETS_RETENTION.key:
+        return topic == "__consumer_offsets"
+    if own is None:
+        return True
+    if key == CLEANUP_POLICY:
+        return _TOPIC_POLICY not in own
+    topic_key, needed_policy = _LIMITS[key]
+    policy = own.get(_TOPIC_POLICY, defaults.get(CLEANUP_POLICY, needed_policy))
+    return topic_key not in own and needed_policy in parse_policy(str(policy))
