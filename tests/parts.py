@@ -26,7 +26,9 @@ PARTS = {
         *_real("init same_users"),
         *_real("clients groups listener_names lockouts policies recommended_configuration secure_cluster security"),
     ),
-    "brokers": _real("broker_configs broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"),
+    "brokers": _real(
+        "broker_configs broker_risks broker_snapshots catching_up dev dropped_configs files levels tools trimmed_log"
+    ),
     "suite": ("tests/kafka/suite/",),
     "failures": _real(
         "best_replica crash_detection damaged_batch demotion failures late_requests replaced_disks tolerated_failures"
@@ -43,6 +45,7 @@ PARTS = {
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
     "kubernetes": ("tests/machines/kubernetes/",),
+    "disks": ("tests/lifecycle/test_full_disks.py",),
     "lifecycle": ("tests/lifecycle/",),
     "machines": ("tests/machines/",),
 }

@@ -5,6 +5,7 @@ import re
 from tests.lifecycle import application, software
 from tests.lifecycle.cluster import BROKERS
 from tests.support import manual
+from tests.support.polling import eventually
 
 
 def set_up(cluster, wheel, kafka=None, *, release_version="3.9"):
@@ -26,9 +27,15 @@ def set_up(cluster, wheel, kafka=None, *, release_version="3.9"):
     operator.follow_printed(operator.type("yakt init cluster --add-clients shop"))
     operator.follow_manual("security.md", "Clusters from `yakt init`")
     if kafka:
+        for host in BROKERS:
+            _wait_until_started(cluster.hosts[host])
         cluster.wait_for(f"topic create {application.TOPIC} partitions={application.PARTITIONS}", "OK ")
         cluster.hosts["shop"].sudo("systemctl start shop")
         operator.type("yakt check")
+
+
+def _wait_until_started(broker):
+    eventually(lambda: "Kafka Server started" in broker.journal("kafka"), pause_s=2)
 
 
 def upgrade_yakt(cluster, wheel):

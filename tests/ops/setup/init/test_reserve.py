@@ -6,6 +6,8 @@ import shlex
 import pytest
 
 from tests.machines import host
+from tests.support import manual
+from tests.support.init_directories import CLUSTER, edit, init
 from yakt.ops.setup.init.reserve import create_reserves
 
 pytestmark = pytest.mark.external
@@ -72,3 +74,22 @@ def test_paths_stay_text(files_after):
     name = '-it\'s "$(touch x)" * \\n %s é'
     mount = f"mount --mkdir --bind a ./{shlex.quote(name)}; umount a"
     assert files_after(mount, create_reserves([f"{name}/data", name])) == {f"{name}/yakt-reserve": MIB}
+
+
+def test_the_manual_has_the_same_command():
+    [script] = manual.scripts("full-disks.md", "The reserve")
+    assert script.splitlines()[1] == f"sudo {create_reserves(['DIRECTORIES'])}"
+
+
+@pytest.mark.usefixtures("in_cluster")
+def test_added_and_moved_servers_get_reserves_for_their_own_directories():
+    for name in ("n1", "b2", "b3"):
+        with open(CLUSTER / name / "server.properties", "a") as file:
+            file.write("log.dirs=/my disk,relative\n")
+    for_broker = create_reserves(["/my disk", "/var/lib/kafka/relative"])
+
+    added = init("--add-brokers b4")
+    assert added.index(for_broker) < added.index("kafka-server-start") < added.index("check --bootstrap-server n1:")
+    edit("admin/init.toml", "13@b3", "13@b5")
+    assert for_broker in init("--update")
+    assert create_reserves(["/var/lib/yakt/data/node4"]) in init("--move-node n3 n4")
