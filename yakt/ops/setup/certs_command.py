@@ -11,7 +11,7 @@ from yakt.config.file import read_text
 from yakt.errors import ConfigError
 from yakt.net.pem_files import certificates_in
 from yakt.ops.setup import certs
-from yakt.ops.setup.init import journal
+from yakt.ops.setup.init import journal, ledger
 from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, Layout
 from yakt.ops.setup.init.logins import CA_FILE
 from yakt.ops.setup.init.manifest import MANIFEST, MANIFEST_FILE, parse_manifest
@@ -45,6 +45,7 @@ def _renew(cluster: Path, arguments: argparse.Namespace) -> int:
             raise
         # This command needs no more than the CA, so it works without a usable init.toml.
         with journal.locked(cluster):
+            ledger.check_authorities(journal.read_files(cluster))
             certs.run(arguments)
         warn([f"The hosts' directories still have the old certificates. {' '.join(exc.problems)}. Then use --update."])
         return DONE

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from yakt.net.address import Address
 from yakt.ops.setup.init import merging
-from yakt.ops.setup.init.layout import Server
+from yakt.ops.setup.init.layout import BROKER_PORT, Server
 
 FILE = Path("server.properties")
 ADDRESS_KEYS = ("listeners", "advertised.listeners")
@@ -42,6 +42,13 @@ def directories(properties: Mapping[str, str]) -> list[str]:
 def advertised_listeners(properties: Mapping[str, str]) -> str:
     """The list of listeners that clients are told."""
     return properties.get("advertised.listeners") or properties.get("listeners", "")
+
+
+def inter_broker_port(properties: Mapping[str, str]) -> int:
+    """The port of the listener between the brokers, which accepts the cluster's certificates."""
+    name = re.escape(properties.get("inter.broker.listener.name", ""))
+    found = re.search(rf"(?i)\b{name}://[^,]*:([0-9]{{1,5}})", advertised_listeners(properties))
+    return int(found[1]) if found else BROKER_PORT
 
 
 def hosts_in(listeners: str) -> list[str]:

@@ -7,7 +7,8 @@ from pathlib import Path
 from yakt.metadata.printable import printable
 from yakt.ops.setup.init import broker_files
 from yakt.ops.setup.init.broker_moves import Move
-from yakt.ops.setup.init.contents import BROKER_CONFIG, BROKER_STATE
+from yakt.ops.setup.init.contents import BROKER_STATE
+from yakt.ops.setup.init.installation import BROKER
 from yakt.ops.setup.init.layout import Server
 from yakt.ops.setup.init.outcome import Change
 from yakt.ops.setup.init.steps import (
@@ -60,8 +61,8 @@ def _stop_old_host(guide: Guide, move: Move) -> Iterator[Step]:
         yield Step(
             "Stop the old broker for good, if its host still runs, and delete its key there:",
             [
-                f"ssh {move.old.host} sudo systemctl disable --now kafka",
-                f"ssh {move.old.host} sudo rm {BROKER_CONFIG}/broker{move.old.id}.pem",
+                f"ssh {move.old.host} sudo {BROKER.disable}",
+                f"ssh {move.old.host} sudo {BROKER.delete_key(move.old.id)}",
             ],
         )
 
@@ -83,10 +84,10 @@ def _prepare_new_host(guide: Guide, change: Change, move: Move) -> Iterator[Step
 def _bring_data_and_start(guide: Guide, change: Change, move: Move) -> Iterator[Step]:
     directories = shlex.join(broker_files.directories(_properties(change, move.new)))
     if guide.layout.is_local:
-        format_storage, start = guide.format_and_start(guide.path(*broker_files.path_of(move.new).parts))
+        format_storage, start = guide.format_and_start(guide.path(*broker_files.path_of(move.new).parts), only_new=True)
         take_over = []
     else:
-        format_storage, start = map(as_kafka, guide.format_and_start(str(BROKER_CONFIG / broker_files.FILE)))
+        format_storage, start = map(as_kafka, guide.format_and_start(str(BROKER.settings), only_new=True))
         take_over = [f"sudo chown -R kafka {printable(directories)}"]  # The user's number can differ between hosts.
 
     yield Step(
@@ -97,7 +98,7 @@ def _bring_data_and_start(guide: Guide, change: Change, move: Move) -> Iterator[
     yield Step(
         f"Only if a disk is not coming, format the new one on {move.new.host}. The broker then copies its records "
         "from the other replicas:",
-        [format_storage.replace(" format ", " format --ignore-formatted ", 1)],
+        [format_storage],
     )
     if not guide.layout.is_local:
         yield Step(f"Run this on {move.new.host}. {WHY_RESERVE}", [reserve_for_brokers([move.new], change.files)])

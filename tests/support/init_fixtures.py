@@ -1,0 +1,29 @@
+"""Fixtures with a directory from `yakt init`."""
+
+import shutil
+from contextlib import chdir
+
+import pytest
+
+from tests.support.init_directories import CLUSTER, init
+
+
+@pytest.fixture(scope="session")
+def first_day(tmp_path_factory):
+    if shutil.which("openssl") is None:
+        pytest.skip("openssl is needed")
+    directory = tmp_path_factory.mktemp("first-day")
+    with chdir(directory):
+        init("--hosts n1,n2,n3 --brokers n1,b2,b3 --release-version 4.2")
+        init("--add-clients shop")
+    return directory / CLUSTER
+
+
+@pytest.fixture
+def in_cluster(first_day, tmp_path, monkeypatch):
+    """The working directory has a `cluster` with three nodes, three brokers and the application `shop`."""
+    monkeypatch.chdir(tmp_path)
+    shutil.copytree(first_day, CLUSTER)
+    for name in ("env", "client.properties", ".init-record"):
+        path = CLUSTER / "admin" / name
+        path.write_text(path.read_text().replace(str(first_day), str(CLUSTER.absolute())))
