@@ -81,7 +81,7 @@ Give --bootstrap-server the listener that your clients use: the roll does not no
         action="store_true",
         help="accept an outage of partitions that have no replica to spare, and of a quorum of one or two voters",
     )
-    seconds = parsed_by(_parse_seconds)
+    seconds = parsed_by(parse_seconds)
     parser.add_argument(
         "--timeout",
         type=seconds,
@@ -137,7 +137,8 @@ def _parse_count(text: str) -> int:
     return int(text)
 
 
-def _parse_seconds(text: str) -> float:
+def parse_seconds(text: str) -> float:
+    """A number of seconds, or a duration with its unit. Raises ValueError."""
     return float(text) if re.fullmatch(r"[0-9]{1,9}(\.[0-9]+)?", text) else parse_duration_ms(text) / 1000
 
 

@@ -1,0 +1,175 @@
+"""The real `ports.Cluster`: asks the nodes on their line ports, with the directory's login."""
+
+import socket
+import ssl
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+from yakt.client.blocking_client import BlockingClient
+from yakt.client.replies import Reply, ReplyRow
+from yakt.errors import YaktError
+from yakt.metadata.findings import Risk
+from yakt.metadata.reasons import ReasonCode
+from yakt.net.address import Address
+from yakt.ops.apply.directory import ClusterDirectory, node_config
+from yakt.ops.apply.facts import Quorum, Registration, Voter
+from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.apply.ports import NotYetError, StoppedError
+from yakt.ops.follow.quorum_rows import SILENT_MS
+from yakt.ops.setup.init import logins, pem
+from yakt.ops.setup.init.installation import NODE
+from yakt.ops.setup.init.layout import NODE_PORTS
+from yakt.queries.check.health import DANGERS
+
+REQUEST_S = 10.0
+_UNUSED_KEYS = (ReasonCode.CERTIFICATE_NOT_REPLACED, ReasonCode.CERTIFICATE_REFUSED)
+
+
+class LineCluster:
+    """Skipped hosts are not asked."""
+
+    def __init__(self, directory: ClusterDirectory, goal: Goal) -> None:
+        self._directory = directory
+        self._goal = goal
+        self._configs = {node: node_config(node, goal.servers[node]) for node in goal.nodes}
+        self._clients: dict[Server | None, BlockingClient] = {}
+
+    def close(self) -> None:
+        for client in self._clients.values():
+            client.close()
+
+    @property
+    def addresses(self) -> list[Address]:
+        """Where to ask the quorum. Removed nodes come last; they are needed while no new one has joined."""
+        nodes = [server for server in (*self._goal.nodes, *self._goal.departures) if server.role == NODE]
+        asked = [node for node in nodes if str(node) not in self._directory.ledger.retired]
+        return list(dict.fromkeys(at for node in asked if node.host not in self._goal.skip for at in self._at(node)))
+
+    def quorum(self) -> Quorum:
+        with self._asking() as client:
+            # Unlike QUORUM SHOW, this read fails unless a majority confirms the leader.
+            brokers = {row.value("id", int): _registration(row) for row in client.all_rows("BROKER LIST")}
+            shown = client.ask("QUORUM SHOW")
+        leader = shown.optional("leader", int)
+        if leader is None:
+            raise NotYetError("the quorum has no leader")
+        voters = {row.value("id", int): _voter(row) for row in shown.rows if row.kind == "voter"}
+        return Quorum(leader=leader, voters=voters, brokers=brokers, tolerates=shown.optional("tolerates", int) or 0)
+
+    def conflicts(self, nodes: Sequence[Server]) -> dict[Server, str]:
+        def ask(node: Server) -> str:
+            try:
+                reasons = _reasons(self._health(node))
+            except NotYetError:
+                return ""  # The rollout waits for this node's HEALTH before it restarts any other.
+            return "; ".join(text for code, text in reasons if code in DANGERS[Risk.LOGS_CONFLICT].reasons)
+
+        with ThreadPoolExecutor() as threads:
+            return {node: text for node, text in zip(nodes, threads.map(ask, nodes), strict=True) if text}
+
+    def require_voter(self, node: Server) -> None:
+        health = self._health(node)
+        for code, text in _reasons(health):
+            if code in DANGERS[Risk.LOGS_CONFLICT].reasons:
+                raise StoppedError(f"{node}: {text}", node)
+        if not health.value("ready", bool):
+            raise NotYetError("; ".join(health.values("reasons", str)))
+
+    def require_keys(self, node: Server) -> None:
+        for code, text in _reasons(self._health(node)):
+            if code in _UNUSED_KEYS:
+                raise NotYetError(text)
+
+        presented = self._try_login(node, self._directory.login)
+        tls = self._configs[node].tls
+        wanted = pem.certificates(self._goal.servers[node].files.get(tls.certificate, "")) if tls else []
+        if presented is None or (wanted and presented != ssl.PEM_cert_to_DER_cert(wanted[0])):
+            raise NotYetError("it does not present its new certificate")
+
+        rotation = self._directory.layout.rotation
+        new_login = self._directory.admin / logins.NEW_ADMIN
+        old_login = self._directory.admin / logins.OLD_ADMIN
+        if rotation == "trust" and new_login.exists() and self._try_login(node, new_login) is None:
+            raise NotYetError("it does not trust the new CA")
+        is_finishing = rotation == "finish" and self._directory.ledger.stage != self._goal.stage
+        if is_finishing and old_login.exists() and self._try_login(node, old_login) is not None:
+            raise NotYetError("it still accepts a key from the old CA")
+
+    def ensure_voter(self, node_id: int, *, votes: bool) -> None:
+        with self._asking() as client:
+            client.ask("QUORUM ENSURE", id=node_id, votes=votes, timeout=3 * REQUEST_S)
+
+    def require_dispensable(self, broker: Server) -> None:
+        with self._asking() as client:
+            forecast = client.ask("WHATIF DOWN", brokers=[broker.id])
+        if not forecast.value("safe", bool):
+            raise NotYetError(
+                f"`yakt whatif down --brokers {broker.id}` does not call that safe; to accept what it lists, stop the "
+                "service by hand"
+            )
+
+    def _health(self, node: Server) -> Reply:
+        with self._asking(node) as client:
+            return client.ask("HEALTH", voter=True)
+
+    def _try_login(self, node: Server, login: Path) -> bytes | None:
+        """The node's certificate, or None if the node rejects the login's. In TLS 1.3, only a reply tells."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        try:
+            context.load_verify_locations(self._directory.admin / logins.CA_FILE)
+            context.load_cert_chain(login)
+            with (
+                socket.create_connection(self._at(node)[0], REQUEST_S) as plain,
+                context.wrap_socket(plain, server_hostname=node.host) as connection,
+            ):
+                try:
+                    connection.sendall(b"PING\n")
+                    return connection.getpeercert(binary_form=True) if connection.recv(1) else None
+                except (ssl.SSLError, ConnectionError):
+                    return None
+        except OSError as exc:
+            raise NotYetError(f"a login with {login} has failed: {exc}") from None
+
+    def _at(self, node: Server) -> list[Address]:
+        """A node whose port is being changed still listens on the usual one."""
+        line = self._configs[node].line if node in self._configs else None
+        ports = [line.advertised.port] if line else []
+        return [Address(node.host, port) for port in dict.fromkeys([*ports, NODE_PORTS["line"]])]
+
+    @contextmanager
+    def _asking(self, node: Server | None = None) -> Iterator[BlockingClient]:
+        """A client of this node, or of any."""
+        if node not in self._clients:
+            login = self._directory.login
+            try:
+                self._clients[node] = BlockingClient(
+                    self.addresses if node is None else self._at(node),
+                    name="yakt-apply",
+                    timeout=REQUEST_S,
+                    ca=self._directory.admin / logins.CA_FILE,
+                    cert=login,
+                    key=login,
+                )
+            except ValueError as exc:
+                raise StoppedError(f"the administrator's login cannot be used: {exc}") from None
+        try:
+            yield self._clients[node]
+        except YaktError as exc:
+            raise NotYetError(str(exc)) from None
+
+
+def _reasons(health: Reply) -> list[tuple[str, str]]:
+    codes = health.values("codes", str) if "codes" in health.pairs else []
+    return list(zip(codes, health.values("reasons", str), strict=False))
+
+
+def _registration(row: ReplyRow) -> Registration:
+    return Registration(row.value("epoch", int), row.value("fenced", bool))
+
+
+def _voter(row: ReplyRow) -> Voter:
+    silence_ms = row.optional("last_fetch_ms", int)
+    is_fetching = row.optional("role", str) == "leader" or (silence_ms is not None and silence_ms < SILENT_MS)
+    return Voter(row.optional("directory", str), is_fetching)

@@ -1,0 +1,234 @@
+"""The arguments of `yakt apply`, its question to the user, and its exit status. `rollout` does the work."""
+
+import argparse
+import os
+import sys
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
+
+import attrs
+
+from yakt.client import one_shot
+from yakt.client.exit_status import DONE, REFUSED, TROUBLE
+from yakt.client.output import complain
+from yakt.config.arguments import directory_path, parsed_by
+from yakt.errors import YaktError
+from yakt.metadata.printable import printable
+from yakt.net import open_files
+from yakt.ops.apply import report
+from yakt.ops.apply.cluster import LineCluster
+from yakt.ops.apply.directory import ClusterDirectory, read_directory
+from yakt.ops.apply.goal import Goal
+from yakt.ops.apply.hosts import SshHosts
+from yakt.ops.apply.plan import Plan
+from yakt.ops.apply.ports import StoppedError
+from yakt.ops.apply.progress import PrintedProgress
+from yakt.ops.apply.refusals import refusals
+from yakt.ops.apply.roller import YaktRoll, broker_options, parse_roll_options
+from yakt.ops.apply.rollout import Rollout
+from yakt.ops.apply.wheels import Wheels, read_wheels
+from yakt.ops.brokers import read_command
+from yakt.ops.roll.command import parse_seconds
+from yakt.ops.setup.init import journal, ledger
+from yakt.ops.setup.init.logins import CA_FILE
+
+_HOST_OPTIONS = {
+    "--skip": "do not contact these hosts; all checks between restarts remain",
+    "--overwrite": "on these hosts, replace files that this directory has never had",
+    "--empty-disk": "the missing data of these hosts is lost for good: format the broker, or replace the voter",
+}
+_UNCHANGED = "No server has changed."
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the options. `yakt.cli` passes the words after `--` as `program`."""
+    parser.allow_abbrev = False
+    parser.usage = "yakt apply DIR [OPTION …] [-- OPTION OF yakt roll …]"
+    parser.epilog = (
+        "The command runs `ssh HOST sudo -n sh` for each host. Its status is 0 if all hosts match, and 1 if it has "
+        "refused and changed no server. With 5, a dry run has found differences, a host was skipped, or the run has "
+        "stopped midway: repeat the command to resume."
+    )
+    parser.add_argument("directory", type=directory_path, metavar="DIR", help="the directory from `yakt init`")
+    parser.add_argument("--dry-run", action="store_true", help="print the plan and any refusal; change nothing")
+    parser.add_argument("--yes", action="store_true", help="do not ask before carrying out the plan at a terminal")
+    parser.add_argument(
+        "--wheel",
+        type=Path,
+        metavar="FILE",
+        help="the release that all nodes shall run; with its dependencies' wheels beside it, hosts need no index",
+    )
+    for option, text in _HOST_OPTIONS.items():
+        parser.add_argument(option, type=_parse_hosts, action="extend", default=[], metavar="HOST,…", help=text)
+    parser.add_argument(
+        "--timeout",
+        type=parsed_by(parse_seconds),
+        default=1800.0,
+        metavar="S",
+        help="the limit for each wait, in seconds (default: 1800)",
+    )
+    parser.set_defaults(refuse_usage=parser.error)
+
+
+def _parse_hosts(text: str) -> list[str]:
+    return [host.strip().strip("[]").lower().removesuffix(".") for host in text.split(",")]
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Make the hosts match the directory, and return the exit status. Raises ConfigError."""
+    _check_usage(arguments)
+    os.environ.pop("YAKT_USER", None)  # A password would take precedence over the directory's certificate.
+    open_files.raise_limit()
+    path = Path(os.path.realpath(arguments.directory))
+    with journal.locked(path):
+        try:
+            directory = read_directory(path)
+            wheels = None if arguments.wheel is None else read_wheels(arguments.wheel)
+            goal = _with_options(directory.goal, arguments, wheels)
+            with (
+                closing(SshHosts(goal, wheels, arguments.timeout)) as hosts,
+                closing(LineCluster(directory, goal)) as cluster,
+            ):
+                return _Run(arguments, directory, goal, hosts, cluster).run()
+        except StoppedError as exc:
+            _complain(f"{exc}\n{_UNCHANGED}")
+            return REFUSED
+
+
+def _check_usage(arguments: argparse.Namespace) -> None:
+    of_roll = parse_roll_options(arguments.program)
+    if not arguments.timeout or not of_roll.timeout:
+        arguments.refuse_usage("--timeout must be more than 0")
+    if of_roll.dry_run:
+        arguments.refuse_usage("--dry-run comes after --, where it would not protect the nodes: move it before --")
+    if of_roll.only or of_roll.server:
+        arguments.refuse_usage("the plan chooses the roll's servers: leave hosts out with --skip HOST, before --")
+
+
+def _with_options(goal: Goal, arguments: argparse.Namespace, wheels: Wheels | None) -> Goal:
+    hosts = {server.host for server in (*goal.servers, *goal.departures)}
+    for option, named in zip(_HOST_OPTIONS, (arguments.skip, arguments.overwrite, arguments.empty_disk), strict=True):
+        if unknown := set(named) - hosts:
+            raise StoppedError(f'{option}: "{min(unknown)}" is no host of the cluster: use {", ".join(sorted(hosts))}')
+    return attrs.evolve(
+        goal,
+        release=None if wheels is None else wheels.release,
+        skip=frozenset(arguments.skip),
+        overwrite=frozenset(arguments.overwrite),
+        empty_disk=frozenset(arguments.empty_disk),
+    )
+
+
+class _Run:
+    """The dialogue with the user around one rollout."""
+
+    def __init__(
+        self,
+        arguments: argparse.Namespace,
+        directory: ClusterDirectory,
+        goal: Goal,
+        hosts: SshHosts,
+        cluster: LineCluster,
+    ) -> None:
+        self._arguments = arguments
+        self._directory = directory
+        self._hosts = hosts
+        self._cluster = cluster
+        self._progress = PrintedProgress(arguments.timeout)
+        self._roller = YaktRoll(directory, goal, hosts, [f"--timeout={arguments.timeout:f}", *arguments.program])
+        self._rollout = Rollout(
+            goal=goal,
+            hosts=hosts,
+            cluster=cluster,
+            roller=self._roller,
+            progress=self._progress,
+            store=partial(ledger.store, directory.layout.directory),
+            ledger=directory.ledger,
+        )
+
+    def run(self) -> int:
+        """Raises StoppedError only before anything has changed."""
+        self._progress.say("Inspecting the hosts")
+        plan = self._rollout.survey()
+        has_work = self._show(plan)
+        if reasons := refusals(plan, self._rollout.ledger):
+            raise StoppedError("\n".join(reasons))
+        if self._arguments.dry_run:
+            return TROUBLE if has_work else self._conclude(plan)
+        if has_work and not self._arguments.yes and not _is_confirmed():
+            raise StoppedError("the plan was not confirmed")
+
+        try:
+            self._roller.forget_other_rolls()
+            plan = self._rollout.carry_out(plan)
+        except (StoppedError, OSError) as exc:
+            return self._report_failure(exc)
+        except KeyboardInterrupt:
+            _complain("interrupted. A server that is being switched will start again. To resume, repeat the command.")
+            raise
+        self._check(plan)
+        return self._conclude(plan)
+
+    def _show(self, plan: Plan) -> bool:
+        """Print the plan, and say whether there is anything to do."""
+        for line in report.plan_lines(plan):
+            self._progress.say(line)
+        has_roll = any(state != "pending" for state in self._roller.progress().values())
+        if has_roll:
+            self._progress.say("brokers: resume the unfinished roll")
+        for line in report.lockouts(plan, self._directory.layout.rotation, self._directory.other_logins):
+            self._progress.say(line)
+        for warning in report.warnings(plan):
+            _complain(f"warning: {warning}")
+        return plan.has_work or has_roll
+
+    def _report_failure(self, failure: StoppedError | OSError) -> int:
+        if isinstance(failure, StoppedError) and failure.server is not None:
+            with suppress(StoppedError):  # The failure may be that the host is lost.
+                lines = self._hosts.journal(failure.server).splitlines()
+                complain("\n    ".join([f"{failure.server}: the end of its journal:", *map(printable, lines)]))
+        if not self._rollout.has_changed_servers:
+            _complain(f"{failure}\n{_UNCHANGED}")
+            return REFUSED
+        _complain(f"{failure}\nThe run has stopped, and undoes nothing. Correct the cause, and repeat the command.")
+        return TROUBLE
+
+    def _check(self, plan: Plan) -> None:
+        """Print the findings of `yakt check`. Neither they nor a failure to get them change the status."""
+        login = str(self._directory.login)
+        at_nodes = ["--server", ",".join(map(str, self._cluster.addresses))]
+        at_nodes += ["--ca", str(self._directory.admin / CA_FILE), "--cert", login, "--key", login]
+        try:
+            self._progress.say("yakt check, at the nodes:")
+            one_shot.run(["check", *at_nodes])
+            if plan.brokers:
+                self._progress.say("yakt check, at the brokers:")
+                with broker_options(self._directory, plan.goal) as at_brokers:
+                    read_command.run(["check", *at_brokers])
+        except (YaktError, OSError) as exc:
+            _complain(f"warning: the check has failed: {exc}")
+
+    def _conclude(self, plan: Plan) -> int:
+        skipped = sorted({*plan.goal.skip, *(server.host for server in plan.left_out)})
+        if not skipped:
+            self._progress.say("All hosts match the directory.")
+            return DONE
+        if not self._arguments.dry_run:
+            for line in report.plan_lines(plan):
+                self._progress.say(line)
+        self._progress.say(f"Not all hosts are known to match. Skipped: {', '.join(skipped)}.")
+        return TROUBLE
+
+
+def _is_confirmed() -> bool:
+    if sys.stdin is None or not sys.stdin.isatty():
+        return True
+    print("Carry out this plan? [y/N] ", end="", file=sys.stderr, flush=True)
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
+
+
+def _complain(text: str) -> None:
+    """The text can come from a host."""
+    for line in text.splitlines():
+        complain(f"yakt: {printable(line)}")

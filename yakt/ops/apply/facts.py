@@ -1,0 +1,111 @@
+"""What the hosts and the quorum report at one moment."""
+
+from collections.abc import Mapping, Sequence
+from enum import StrEnum, auto
+
+import attrs
+
+from yakt.ops.apply.goal import Release, Server, Setup
+
+
+class Process(StrEnum):
+    """What systemd says about a service."""
+
+    RUNNING = auto()  # It may still be starting, or already stopping.
+    FAILED = auto()  # systemd may be about to start it again.
+    STOPPED = auto()
+
+
+class Service(StrEnum):
+    """Whether a host has the unit, and wants it to run."""
+
+    MISSING = auto()
+    ENABLED = auto()
+    DISABLED = auto()
+    MASKED = auto()
+    RETIRED = auto()  # `yakt apply` itself has disabled it.
+
+
+@attrs.frozen(kw_only=True)
+class Directory:
+    """A data directory. The defaults describe one that does not exist."""
+
+    inode: str = ""
+    meta: Mapping[str, str] | None = None
+    """The contents of meta.properties."""
+    has_metadata_log: bool = False
+    has_partitions: bool = False
+
+    @property
+    def has_data(self) -> bool:
+        return self.has_metadata_log or self.has_partitions
+
+
+@attrs.frozen(kw_only=True)
+class Found:
+    """What a host has of one server."""
+
+    process: Process = Process.STOPPED
+    service: Service = Service.MISSING
+    setup: Setup = attrs.Factory(Setup)
+    directories: Mapping[str, Directory] = attrs.Factory(dict)
+    """Each directory that the installed or the wanted settings name."""
+    is_stale: bool = False
+    """Whether the process is older than its files or its software."""
+    has_machine_record: bool = False
+    has_stray_process: bool = False
+    """Whether the server runs outside its service."""
+    release: Release | None = None
+    lacks: Sequence[str] = ()
+    """The software that the host needs."""
+
+    @property
+    def is_running(self) -> bool:
+        return self.process == Process.RUNNING
+
+    @property
+    def has_data(self) -> bool:
+        return any(directory.has_data for directory in self.directories.values())
+
+
+@attrs.frozen
+class Voter:
+    """A voter, as the leader sees it. The id of its directory is None if the leader has not learned it."""
+
+    directory_id: str | None
+    is_fetching: bool
+
+
+@attrs.frozen
+class Registration:
+    """A registered broker. Each start gives it a new epoch."""
+
+    epoch: int
+    is_fenced: bool
+
+
+@attrs.frozen(kw_only=True)
+class Quorum:
+    """The answers of a quorum that has a leader."""
+
+    leader: int
+    voters: Mapping[int, Voter]
+    brokers: Mapping[int, Registration]
+    tolerates: int
+
+    def is_serving(self, broker_id: int) -> bool:
+        """Whether the broker is registered and unfenced."""
+        return broker_id in self.brokers and not self.brokers[broker_id].is_fenced
+
+
+@attrs.frozen(kw_only=True)
+class Facts:
+    """One survey. `found` lacks the servers of skipped and unreachable hosts."""
+
+    found: Mapping[Server, Found]
+    unreachable: Mapping[str, str] = attrs.Factory(dict)
+    """Why each of these hosts could not be inspected."""
+    quorum: Quorum | None = None
+    why_no_quorum: str = ""
+    conflicts: Mapping[Server, str] = attrs.Factory(dict)
+    """What nodes report about logs that contradict one another."""

@@ -1,0 +1,62 @@
+"""Tries a server's certificate and key in a TLS handshake in memory, before any host gets them."""
+
+import ssl
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from yakt.ops.apply.goal import Server, Setup
+from yakt.ops.setup.init import broker_files, pem
+from yakt.ops.setup.init.contents import Files
+from yakt.ops.setup.init.installation import BROKER
+from yakt.ops.setup.init.layout import ADMIN_DIRECTORY
+from yakt.ops.setup.init.logins import CA_FILE, OLD_CA
+
+_EXPIRED = 10
+"""OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED."""
+_FLIGHTS_MAX = 4
+
+
+def key_problems(directory: Path, server: Server, setup: Setup, files: Files) -> Iterator[str]:
+    """Why others would reject this server, or why it would trust the wrong CAs."""
+    place = directory / server.host
+    trusted = pem.certificates(files[Path(server.host, CA_FILE)])
+    current = pem.certificates(files.get(Path(ADMIN_DIRECTORY, CA_FILE), ""))
+    removed = set(pem.certificates(files.get(Path(ADMIN_DIRECTORY, OLD_CA), ""))) - set(current)
+    needed = {authority for authority in current if not pem.is_foreign(authority)}
+    if not trusted or not needed <= set(trusted) or not removed.isdisjoint(trusted):
+        yield f"{place / CA_FILE} does not have the CAs of {ADMIN_DIRECTORY}/{CA_FILE}: run `yakt init DIR --update`"
+        return
+
+    # The user's own certificate may be from a CA that only the applications know, or have a password.
+    key = place / server.role.key(server.id).name
+    certificate = key.with_suffix(".pem")
+    text = files[certificate.relative_to(directory)]
+    if pem.is_foreign(text) or "ENCRYPTED" in text:
+        return
+
+    properties = broker_files.properties_in(setup.files.get(BROKER.settings, ""))
+    advertised = filter(None, broker_files.hosts_in(broker_files.advertised_listeners(properties)))
+    try:
+        for host in dict.fromkeys([server.host, *advertised]):
+            _shake_hands(certificate, key, "".join(trusted), host)
+    except ssl.SSLCertVerificationError as exc:
+        option = "--renew" if exc.verify_code == _EXPIRED else "--update"
+        yield f"{certificate} would be rejected: {exc.verify_message.removesuffix('.')}: run `yakt init DIR {option}`"
+    except ssl.SSLError:
+        yield f"{certificate} is damaged, or is not for its key: run `yakt init DIR --update`"
+
+
+def _shake_hands(certificate: Path, key: Path, authorities: str, host: str) -> None:
+    serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    serving.load_cert_chain(certificate, key, password="")
+    verifying = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    verifying.load_verify_locations(cadata=authorities)
+
+    to_server = ssl.MemoryBIO()
+    to_client = ssl.MemoryBIO()
+    client = verifying.wrap_bio(to_client, to_server, server_hostname=host)
+    server = serving.wrap_bio(to_server, to_client, server_side=True)
+    for end in (client, server) * _FLIGHTS_MAX:
+        with suppress(ssl.SSLWantReadError):
+            end.do_handshake()

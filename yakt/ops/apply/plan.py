@@ -1,0 +1,194 @@
+"""Compares the goal with the facts, and says what each server needs. Pure. `refusals` judges the result."""
+
+from collections.abc import Mapping, Sequence
+from enum import StrEnum, auto
+from pathlib import Path
+from typing import Any
+
+import attrs
+import tomli
+
+from yakt.ops.apply import disks
+from yakt.ops.apply.facts import Facts, Found, Process, Service
+from yakt.ops.apply.goal import Goal, Server, Setup
+from yakt.ops.setup.init.formats import decoded
+from yakt.ops.setup.init.installation import BROKER, NEED_NO_RESTART, NODE
+from yakt.ops.setup.init.ledger import Ledger
+
+
+class Action(StrEnum):
+    """What happens to a server's process when it gets its files."""
+
+    START = auto()
+    RELOAD = auto()
+    RESTART = auto()
+
+
+@attrs.frozen(kw_only=True)
+class Switch:
+    """All that is done to one server at its turn."""
+
+    server: Server
+    action: Action
+    files: tuple[Path, ...] = ()
+    needs_release: bool = False
+    needs_machine_record: bool = False
+    new_directories: tuple[str, ...] = ()
+    """The directories that are formatted. The host checks again that all others still are."""
+    dropped_directories: tuple[str, ...] = ()
+    """The directories that must still be without partitions."""
+
+
+@attrs.frozen(kw_only=True)
+class Plan:
+    """The differences between a goal and the facts. The changes of voters are empty while the quorum is unknown."""
+
+    goal: Goal
+    facts: Facts
+    ids_with_data: frozenset[int]
+    is_new_cluster: bool
+    left_out: Mapping[Server, str]
+    """The servers that the run does not touch, with the reason."""
+    switches: Mapping[Server, Switch]
+    new_voters: Sequence[Server]
+    old_voter_ids: Sequence[int]
+    retirements: Sequence[Server]
+
+    @property
+    def servers(self) -> list[Server]:
+        """The servers that the run takes care of."""
+        return [server for server in self.goal.servers if server not in self.left_out]
+
+    @property
+    def nodes(self) -> list[Server]:
+        return [server for server in self.servers if server.role == NODE]
+
+    @property
+    def brokers(self) -> list[Server]:
+        return [server for server in self.servers if server.role == BROKER]
+
+    @property
+    def has_work(self) -> bool:
+        return bool(self.switches or self.new_voters or self.old_voter_ids or self.retirements)
+
+
+def make_plan(goal: Goal, facts: Facts, ledger: Ledger) -> Plan:
+    """Decide what differs."""
+    ids_with_data = disks.ids_with_data(facts, ledger)
+    is_new_cluster = not ids_with_data and not any(found.has_machine_record for found in facts.found.values())
+
+    left_out = {}
+    switches = {}
+    for server in goal.servers:
+        if reason := _why_left_out(goal, server, facts):
+            left_out[server] = reason
+        elif server.id in ids_with_data and _is_decommissioned(server, facts, ledger):
+            left_out[server] = (
+                f"it was unregistered. If it is decommissioned, delete {server.host}/server.properties and "
+                f"admin/broker{server.id}.*; otherwise start it by hand"
+            )
+        elif switch := _switch(goal, server, facts.found[server], is_new_cluster=is_new_cluster):
+            switches[server] = switch
+
+    voters = {} if facts.quorum is None else facts.quorum.voters
+    return Plan(
+        goal=goal,
+        facts=facts,
+        ids_with_data=ids_with_data,
+        is_new_cluster=is_new_cluster,
+        left_out=left_out,
+        switches=switches,
+        new_voters=[node for node in goal.nodes if node not in left_out and _lacks_vote(goal, node, facts)],
+        old_voter_ids=sorted(voters.keys() & goal.removed_ids),
+        retirements=[server for server in goal.departures if _needs_retirement(goal, server, facts, ledger)],
+    )
+
+
+def _why_left_out(goal: Goal, server: Server, facts: Facts) -> str | None:
+    if server.host in goal.skip:
+        return "--skip names its host"
+    if server not in facts.found:
+        return "its host could not be inspected"
+
+    # An operator disables a service during a restore or a split brain. That of a removed server is free again.
+    found = facts.found[server]
+    is_disabled = found.service == Service.DISABLED and found.setup.id not in goal.removed_ids
+    if found.service == Service.MASKED:
+        return f"its service is masked; `sudo systemctl unmask {server.role.unit}` ends that"
+    if is_disabled:
+        return f"its service is disabled; `sudo systemctl enable {server.role.unit}` ends that"
+    return None
+
+
+def _is_decommissioned(server: Server, facts: Facts, ledger: Ledger) -> bool:
+    """Whether a broker that has had data is no longer registered. Any start would register it again."""
+    if server.role == NODE or facts.quorum is None or server.id in facts.quorum.brokers:
+        return False
+    # A new broker copies the metadata log even if its registration is refused.
+    is_still_trying = server.id in ledger.joining and facts.found[server].process != Process.STOPPED
+    return not is_still_trying
+
+
+def _switch(goal: Goal, server: Server, found: Found, *, is_new_cluster: bool) -> Switch | None:
+    wanted = goal.servers[server]
+    is_node = server.role == NODE
+    files = tuple(path for path, text in wanted.files.items() if found.setup.files.get(path) != text)
+    needs_release = is_node and goal.release is not None and goal.release != found.release
+    new_directories = disks.unformatted(wanted, found)
+
+    if not found.is_running:
+        action = Action.START
+    elif found.is_stale or needs_release or new_directories or found.service != Service.ENABLED:
+        action = Action.RESTART
+    elif not files:
+        return None
+    elif is_node and all(_is_reloaded(path, wanted, found.setup) for path in files):
+        action = Action.RELOAD
+    else:
+        action = Action.RESTART
+
+    return Switch(
+        server=server,
+        action=action,
+        files=files,
+        needs_release=needs_release,
+        needs_machine_record=is_node and not is_new_cluster and not found.has_machine_record,
+        new_directories=new_directories,
+        dropped_directories=() if server.host in goal.empty_disk else disks.dropped(server, wanted, found),
+    )
+
+
+def _is_reloaded(path: Path, wanted: Setup, installed: Setup) -> bool:
+    """Whether a running node picks up this change of one of its files."""
+    if path != NODE.settings:
+        return path.suffix in (".pem", ".key")
+    try:
+        return _read_at_start(wanted.files[path]) == _read_at_start(installed.files.get(path, ""))
+    except ValueError:
+        return False
+
+
+def _read_at_start(text: str) -> dict[str, Any]:
+    tables = tomli.loads(decoded(text))
+    for table, _, key in (setting.partition(".") for setting in NEED_NO_RESTART):
+        if isinstance(tables.get(table), dict):
+            tables[table].pop(key, None)
+    return tables
+
+
+def _lacks_vote(goal: Goal, node: Server, facts: Facts) -> bool:
+    if facts.quorum is None:
+        return False
+    return node.id not in facts.quorum.voters or disks.has_other_disk(node, goal.servers[node], facts)
+
+
+def _needs_retirement(goal: Goal, server: Server, facts: Facts, ledger: Ledger) -> bool:
+    if (found := facts.found.get(server)) is None:
+        return False
+
+    # The host may have gone to another cluster, whose servers have the same ids.
+    settings = found.setup.files.get(server.role.settings, "")
+    if goal.cluster_id not in settings and not ledger.knows(settings):
+        return False
+    could_run = found.setup.id == server.id and (found.is_running or found.service == Service.ENABLED)
+    return could_run or server.role.key(server.id) in found.setup.files

@@ -1,0 +1,88 @@
+"""All that a rollout needs from the outside. The command has the real implementations, and the tests a model."""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Protocol, TypeVar
+
+from yakt.errors import YaktError
+from yakt.ops.apply.facts import Found, Process, Quorum
+from yakt.ops.apply.goal import Server
+from yakt.ops.apply.plan import Switch
+from yakt.ops.roll.roll_file import State
+
+_T = TypeVar("_T")
+
+
+class StoppedError(YaktError):
+    """The run cannot go on. `server` is the one whose journal may tell why."""
+
+    def __init__(self, message: str, server: Server | None = None) -> None:
+        super().__init__(message)
+        self.server = server
+
+
+class NotYetError(YaktError):
+    """The condition of a wait does not hold, or is unknown. The message says why."""
+
+
+class Hosts(Protocol):
+    """The hosts' root shells. Several servers are handled in parallel. Methods raise StoppedError."""
+
+    def inspect(self, servers: Sequence[Server]) -> tuple[dict[Server, Found], dict[str, str]]:
+        """What the hosts have of these servers, and why each other host could not tell."""
+
+    def prepare(self, switches: Sequence[Switch]) -> None:
+        """Do all that is slow or likely to fail, without changing a server."""
+
+    def switch(self, servers: Sequence[Server]) -> None:
+        """Carry out the prepared switches."""
+
+    def process(self, server: Server) -> Process:
+        """What systemd says now."""
+
+    def retire(self, server: Server, *, stops_service: bool) -> None:
+        """Delete the server's key, and perhaps disable and stop its service."""
+
+    def create_reserves(self, servers: Sequence[Server]) -> None:
+        """Give each volume of these servers its reserve file, if it has room for one."""
+
+
+class Cluster(Protocol):
+    """The administrator's requests. Methods raise NotYetError unless they say otherwise."""
+
+    def quorum(self) -> Quorum:
+        """The present voters and brokers."""
+
+    def conflicts(self, nodes: Sequence[Server]) -> dict[Server, str]:
+        """What these nodes report about logs that contradict one another. Raises nothing."""
+
+    def require_voter(self, node: Server) -> None:
+        """`yakt health --voter`."""
+
+    def require_keys(self, node: Server) -> None:
+        """The node must have loaded the directory's certificate and CAs."""
+
+    def ensure_voter(self, node_id: int, *, votes: bool) -> None:
+        """`yakt quorum ensure`."""
+
+    def require_dispensable(self, broker: Server) -> None:
+        """`yakt whatif down` must call the broker's stop safe."""
+
+
+class Roller(Protocol):
+    """`yakt roll`, whose restart command is the prepared switch. Methods raise StoppedError."""
+
+    def progress(self) -> Mapping[int, State]:
+        """The brokers of an unfinished roll to the same files."""
+
+    def roll(self, brokers: Sequence[Server], skipped_ids: Collection[int]) -> None:
+        """Restart these brokers, or resume doing so."""
+
+
+class Progress(Protocol):
+    """The user's terminal, and the clock."""
+
+    def say(self, text: str) -> None:
+        """Report a step."""
+
+    def wait(self, what: str, attempt: Callable[[], _T], server: Server | None = None) -> _T:
+        """Repeat an attempt while it raises NotYetError. Raises StoppedError at the timeout."""

@@ -1,0 +1,147 @@
+"""The reasons not to carry out a plan. Pure. Each names a host, and says what to do."""
+
+from collections.abc import Iterator
+
+from yakt.ops.apply import disks
+from yakt.ops.apply.facts import Found
+from yakt.ops.apply.goal import Authority, Goal, Server
+from yakt.ops.apply.plan import Plan
+from yakt.ops.apply.report import describe_file
+from yakt.ops.setup.init.installation import NODE
+from yakt.ops.setup.init.ledger import Ledger
+
+
+def refusals(plan: Plan, ledger: Ledger) -> list[str]:
+    """All reasons at once, so that one round of corrections is enough."""
+    goal = plan.goal
+    needed_hosts = {server.host for server in goal.servers}
+    reasons = [
+        f"{host}: {why}. Correct that, or leave the host out with --skip {host}"
+        for host, why in plan.facts.unreachable.items()
+        if host in needed_hosts
+    ]
+    for server in plan.servers:
+        found = plan.facts.found[server]
+        problems = [
+            *_unfit_host(goal, server, found),
+            *_other_server(goal, server, found),
+            *_unknown_files(goal, server, found, ledger),
+            *_unfit_authorities(goal, server, found),
+            *_missing_data(plan, server, found),
+        ]
+        reasons += [f"{server}: {problem}" for problem in problems]
+    return [*reasons, *_unknown_voters(plan), *_conflicts(plan), *_no_way_to_a_quorum(plan)]
+
+
+def _unfit_host(goal: Goal, server: Server, found: Found) -> Iterator[str]:
+    if found.lacks:
+        yield f"the host lacks {' and '.join(found.lacks)}: see docs/apply.md for what it needs"
+    if server.role == NODE and found.release is None and goal.release is None:
+        yield "YAKt is not installed in /opt/yakt: give its wheel with --wheel FILE"
+    if found.has_stray_process:
+        yield (
+            f"it runs outside the service {server.role.unit}. On one host at a time, stop that process for good, and "
+            "repeat this command with --skip for the other such hosts"
+        )
+
+
+def _other_server(goal: Goal, server: Server, found: Found) -> Iterator[str]:
+    other_id = found.setup.id
+    if other_id is None or other_id == server.id:
+        return
+    other = f"{server.role.name} {other_id}"
+    has_left = Server(server.role, other_id, server.host) in goal.departures
+    lives_elsewhere = any((wanted.role, wanted.id) == (server.role, other_id) for wanted in goal.servers)
+    if lives_elsewhere and not has_left:
+        yield f"{server.role.settings} is that of {other}: check where `ssh {server.host}` leads, or delete the file"
+    elif found.is_running:
+        yield f"the host still runs {other}: stop its service when the cluster can spare it"
+
+
+def _unknown_files(goal: Goal, server: Server, found: Found, ledger: Ledger) -> Iterator[str]:
+    wanted = goal.servers[server]
+    unknown = [
+        describe_file(path, found.setup, wanted)
+        for path, text in found.setup.files.items()
+        if text != wanted.files[path] and not ledger.knows(text)
+    ]
+    if unknown and server.host not in goal.overwrite:
+        yield (
+            f"this directory has never had the host's {', '.join(unknown)}. If another copy of the directory is "
+            f"newer, use that one. Otherwise copy the host's file here, or discard it with --overwrite {server.host}"
+        )
+
+
+def _unfit_authorities(goal: Goal, server: Server, found: Found) -> Iterator[str]:
+    installed = found.setup.authorities
+    wanted = goal.servers[server].authorities
+    if not installed:
+        return
+
+    if any(_was_replaced(goal, authority, by=installed[0]) for authority in wanted if authority not in installed):
+        yield "its new ca.pem would bring back a CA that a rotation has removed: use the newest copy of the directory"
+    elif found.is_running and not (installed[0] in wanted and wanted[0] in installed):
+        yield (
+            "its ca.pem is more than one stage of a rotation behind, so servers with the old and the new files would "
+            "reject each other. Stop the service of each server that is named so, and repeat the command. If those "
+            "are most servers, the cluster is down until then"
+        )
+
+
+def _was_replaced(goal: Goal, authority: Authority, *, by: Authority) -> bool:
+    """The directory knows the order within its own rotation. Of a later one, it can only compare the dates."""
+    if by.digest in goal.retiring_authorities or authority.begins_at is None or by.begins_at is None:
+        return False
+    return authority.digest in goal.retiring_authorities or authority.begins_at <= by.begins_at
+
+
+def _missing_data(plan: Plan, server: Server, found: Found) -> Iterator[str]:
+    goal = plan.goal
+    yield from disks.wrong_directories(goal, server, found)
+    if server.id in plan.ids_with_data and server.host not in goal.empty_disk:
+        for loss in disks.losses(server, goal.servers[server], plan.facts):
+            yield f"{loss}. If that data is lost for good, give --empty-disk {server.host}"
+
+    # A copy of a running broker's disk lacks its latest records, but has the directory id that vouches for them.
+    for old in plan.retirements:
+        runs_there = plan.facts.found[old].is_running and plan.facts.found[old].setup.id == server.id
+        if runs_there and found.has_data and not found.is_running:
+            yield f"it has data here, but still runs on {old.host}: stop it there, and then copy its data again"
+
+
+def _unknown_voters(plan: Plan) -> Iterator[str]:
+    if plan.facts.quorum is not None:
+        known = {node.id for node in plan.goal.nodes} | plan.goal.removed_ids
+        for voter_id in sorted(plan.facts.quorum.voters.keys() - known):
+            yield (
+                f"the quorum has the voter {voter_id}, which this directory lacks: use the newest copy of the "
+                "directory. `yakt quorum show` has the voter's host"
+            )
+
+
+def _conflicts(plan: Plan) -> Iterator[str]:
+    for node, report in plan.facts.conflicts.items():
+        yield f"{node}: it reports logs that contradict one another, which you must resolve first: {report}"
+
+
+def _no_way_to_a_quorum(plan: Plan) -> Iterator[str]:
+    facts = plan.facts
+    if facts.quorum is not None or any(node.host in facts.unreachable for node in plan.goal.nodes):
+        return
+    hosts = ", ".join(node.host for node in plan.goal.nodes)
+    left_out = ", ".join(node.host for node in plan.goal.nodes if node in plan.left_out)
+    has_log = any(facts.found[node].has_data for node in plan.nodes)
+
+    if plan.is_new_cluster and left_out:
+        yield f"{left_out}: no other host has data, and a new cluster needs all its nodes: do not leave these out"
+    elif not plan.is_new_cluster and not has_log and not left_out:
+        yield (
+            f"{hosts}: the cluster has had data, but none of these nodes has its log. Mount their disks, or restore "
+            "one node (docs/backups.md)"
+        )
+    elif all(facts.found[node].is_running for node in plan.nodes):
+        yield (
+            f"{hosts}: no node can be started, and the quorum does not answer, so no restart is known to be safe: "
+            f"{facts.why_no_quorum}. If the certificates have expired, or wrong files keep the quorum from working, "
+            "stop the services, and repeat the command"
+        )

@@ -1,0 +1,87 @@
+"""A plan in words. Pure. Settings are named without their values, which can be passwords."""
+
+import re
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from yakt.ops.apply.goal import Setup
+from yakt.ops.apply.plan import Action, Plan, Switch
+from yakt.ops.setup.init import merging
+from yakt.ops.setup.init.installation import BROKER, NODE
+from yakt.ops.setup.init.layout import Rotation
+
+_SETTING = re.compile(r"[a-z][a-z0-9_-]*(\.[A-Za-z0-9_-]+)+|listeners")
+"""A line of a key or a password that has lost its backslash is read as a name, too."""
+
+
+def plan_lines(plan: Plan) -> Iterator[str]:
+    """One line for each difference."""
+    if plan.is_new_cluster and plan.switches and not plan.facts.unreachable:
+        unasked = " The skipped hosts were not asked." if plan.goal.skip else ""
+        yield f"No host has data, so the nodes start a new cluster.{unasked}"
+    for server, switch in plan.switches.items():
+        yield f"{server}: {switch.action}: {', '.join(_reasons(plan, switch))}"
+    for node in plan.new_voters:
+        yield f"{node}: make it a voter"
+    for voter_id in plan.old_voter_ids:
+        yield f"node {voter_id}: remove it from the quorum"
+    for server in plan.retirements:
+        yield f"{server}: stop it for good, and delete its key; its data stays"
+    for server, reason in plan.left_out.items():
+        if server.host not in plan.facts.unreachable:
+            yield f"{server}: skipped, because {reason}"
+
+
+def _reasons(plan: Plan, switch: Switch) -> Iterator[str]:
+    found = plan.facts.found[switch.server]
+    if switch.action == Action.START:
+        yield "it is not running"
+    elif found.is_stale:
+        yield f"the process is older than its files or {switch.server.role.software}"
+    if switch.needs_release and plan.goal.release is not None:
+        yield f"YAKt {plan.goal.release.version}"
+    for path in switch.files:
+        yield describe_file(path, found.setup, plan.goal.servers[switch.server])
+    for directory in switch.new_directories:
+        yield f"format {directory}"
+
+
+def describe_file(path: Path, installed: Setup, wanted: Setup) -> str:
+    """The name of a file that differs, with those of its changed settings."""
+    if path not in (NODE.settings, BROKER.settings) or path not in installed.files:
+        return path.name
+    changed = merging.changed_keys(path, installed.files[path], wanted.files[path])
+    keys = sorted(filter(_SETTING.fullmatch, changed))
+    return f"{path.name} ({', '.join(keys)})" if keys else path.name
+
+
+def warnings(plan: Plan) -> Iterator[str]:
+    """What the run cannot put right."""
+    facts = plan.facts
+    for server in plan.goal.departures:
+        if why := facts.unreachable.get(server.host):
+            yield (
+                f"{server} has left this host, but cannot be stopped there: {why}. Each run tries again, until you "
+                "delete the host's directory"
+            )
+
+    if facts.quorum is not None:
+        unlisted = facts.quorum.brokers.keys() - {broker.id for broker in plan.goal.brokers}
+        for broker_id in sorted(unlisted):
+            yield f"broker {broker_id} is registered, but is not in the directory, so it keeps its files and its CAs"
+
+    releases = {node.host: release for node in plan.nodes if (release := facts.found[node].release)}
+    if plan.goal.release is None and len(set(releases.values())) > 1:
+        versions = ", ".join(f"{host} has {release.version}" for host, release in releases.items())
+        yield f"the nodes have different builds of YAKt ({versions}): choose one with --wheel FILE"
+
+
+def lockouts(plan: Plan, rotation: Rotation, logins: Sequence[Path]) -> Iterator[str]:
+    """Whom this stage of a rotation can lock out. `logins` are the certificates of applications and other users."""
+    installed = {server: plan.facts.found[server].setup.authorities for server in plan.switches}
+    changes_trust = any(old and old != plan.goal.servers[server].authorities for server, old in installed.items())
+    if not changes_trust or rotation not in ("issue", "finish"):
+        return
+    for login in logins:
+        needed = login.with_name("ca.pem") if rotation == "issue" else f"{login} and its key"
+        yield f"{login.stem} is locked out by this stage, unless it already runs with the new CA's {needed}"

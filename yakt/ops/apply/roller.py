@@ -1,0 +1,99 @@
+"""The real `ports.Roller`. The roll runs in this process, so that it cannot outlive the hosts' locks."""
+
+import argparse
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+
+from yakt.client.exit_status import DONE
+from yakt.metadata import recommended
+from yakt.net.address import Address
+from yakt.ops.apply.directory import ClusterDirectory
+from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.apply.hosts import SshHosts
+from yakt.ops.apply.ports import StoppedError
+from yakt.ops.roll import command as roll_command
+from yakt.ops.roll.roll_file import RollFileError, State, open_roll_file
+from yakt.ops.setup.init import broker_files, merging
+from yakt.ops.setup.init.installation import BROKER
+from yakt.ops.setup.init.key_copies import digest
+from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, BROKER_PORT
+from yakt.ops.setup.init.logins import CA_FILE
+
+
+def parse_roll_options(words: Sequence[str], file: Path = Path("FILE")) -> argparse.Namespace:
+    """The arguments of a roll with these options. Exits if they are not understood."""
+    parser = argparse.ArgumentParser(prog="yakt apply")
+    roll_command.add_arguments(parser)
+    parser.usage = "yakt apply DIR [OPTION …] -- [OPTION OF yakt roll …]"
+    return parser.parse_args([str(file), *words])
+
+
+@contextmanager
+def broker_options(directory: ClusterDirectory, goal: Goal) -> Iterator[list[str]]:
+    """The options with which a command reaches the brokers. The stored paths may be those of another machine."""
+    text = directory.files.get(Path(ADMIN_DIRECTORY, "client.properties"), "")
+    text = merging.with_property(text, "ssl.keystore.location", str(directory.login))
+    text = merging.with_property(text, "ssl.truststore.location", str(directory.admin / CA_FILE))
+    addresses = [address for broker in goal.brokers if broker.host not in goal.skip for address in _at(goal, broker)]
+    with NamedTemporaryFile(suffix=".properties", buffering=0) as file:
+        file.write(text.encode(errors="surrogateescape"))
+        yield ["--bootstrap-server", ",".join(map(str, addresses)), "--command-config", file.name]
+
+
+def _at(goal: Goal, broker: Server) -> list[Address]:
+    """A broker whose port is being changed still listens on the usual one."""
+    properties = broker_files.properties_in(goal.servers[broker].files[BROKER.settings])
+    ports = dict.fromkeys([broker_files.inter_broker_port(properties), BROKER_PORT])
+    return [Address(broker.host, port) for port in ports]
+
+
+class YaktRoll:
+    """`options` are the user's, and override those that are chosen here."""
+
+    def __init__(self, directory: ClusterDirectory, goal: Goal, hosts: SshHosts, options: Sequence[str]) -> None:
+        self._directory = directory
+        self._goal = goal
+        self._hosts = hosts
+        self._options = options
+        texts = (text for broker in goal.brokers for text in goal.servers[broker].files.values())
+        self._file = directory.admin / f".apply-{digest(''.join(texts))}.roll"
+
+    def progress(self) -> Mapping[int, State]:
+        try:
+            with open_roll_file(self._file, is_dry_run=True) as file:
+                return {broker_id: entry.state for broker_id, entry in file.entries.items()}
+        except RollFileError as exc:
+            raise StoppedError(str(exc)) from None
+
+    def forget_other_rolls(self) -> None:
+        """A roll to other files must not resume if the directory returns to them."""
+        for file in self._directory.admin.glob(".apply-*.roll"):
+            if file != self._file:
+                file.unlink()
+
+    def roll(self, brokers: Sequence[Server], skipped_ids: Collection[int]) -> None:
+        words = ["--only", ",".join(str(broker.id) for broker in brokers)]
+        if skipped_ids:
+            words += ["--skip", ",".join(map(str, sorted(skipped_ids)))]
+        if len(self._directory.layout.first_brokers) < recommended.REPLICAS:
+            words.append("--except-unavoidable")
+
+        with broker_options(self._directory, self._goal) as connection:
+            arguments = parse_roll_options([*words, *connection, *self._options], self._file)
+            arguments.program = self._hosts.restart_command(brokers)
+            if roll_command.run(arguments) != DONE:
+                raise self._failure(brokers)
+
+    def _failure(self, brokers: Sequence[Server]) -> StoppedError:
+        progress = self.progress()
+        unfinished = [broker for broker in brokers if progress.get(broker.id) in ("started", "restarted")]
+        done = [broker for broker in brokers if progress.get(broker.id) == "done"]
+        advice = (
+            "Options of the roll go after --. A roll does not restart a broker that earlier files have broken: stop "
+            "its service, and the next run starts it with the corrected ones"
+        )
+        if touched := unfinished or done:
+            return StoppedError(f"{touched[-1]}: the roll has stopped after this broker. {advice}", touched[-1])
+        return StoppedError(f"{', '.join(broker.host for broker in brokers)}: no broker was restarted. {advice}")

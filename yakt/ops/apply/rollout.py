@@ -1,0 +1,346 @@
+"""The order in which a run changes the servers, and the gates between them. All effects go through `ports`.
+
+1. Nodes that are down start together, because a quorum that is down needs several at once.
+2. New nodes become voters before removed ones leave, so the quorum never shrinks on the way.
+3. The other nodes follow one at a time.
+4. Brokers come after the nodes, because they need a controller to start.
+5. Removed nodes stop last, because a broker that has not restarted yet may know no other address.
+
+Only systemd or the quorum can call a server down. That this machine cannot reach a server says nothing.
+"""
+
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
+
+import attrs
+from msgspec.structs import replace
+
+from yakt.ops.apply.facts import Facts, Process, Quorum, Registration
+from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.apply.plan import Action, Plan, Switch, make_plan
+from yakt.ops.apply.ports import Cluster, Hosts, NotYetError, Progress, Roller, StoppedError
+from yakt.ops.apply.refusals import refusals
+from yakt.ops.setup.init.installation import NODE
+from yakt.ops.setup.init.ledger import Ledger
+
+_VOTERS_WITH_A_SPARE = 3
+
+
+@attrs.define(eq=False, kw_only=True)
+class Rollout:
+    """One run. Call `survey`, and if `refusals` has nothing against its plan, `carry_out`."""
+
+    _goal: Goal
+    _hosts: Hosts
+    _cluster: Cluster
+    _roller: Roller
+    _progress: Progress
+    _store: Callable[[Ledger], None]
+    ledger: Ledger
+    has_changed_servers: bool = False
+    _prepared: dict[Server, Switch] = attrs.Factory(dict)
+    _is_plan_outdated: bool = False
+
+    def survey(self) -> Plan:
+        """Ask the hosts and the quorum, and change nothing."""
+        departures = [server for server in self._goal.departures if str(server) not in self.ledger.retired]
+        servers = [server for server in (*self._goal.servers, *departures) if server.host not in self._goal.skip]
+        found, unreachable = self._hosts.inspect(servers)
+        facts = Facts(found=found, unreachable=unreachable, why_no_quorum="no node that may be asked is running")
+
+        if running := [server for server in found if server.role == NODE and found[server].is_running]:
+            facts = attrs.evolve(facts, conflicts=self._cluster.conflicts(running))
+            try:
+                facts = attrs.evolve(facts, quorum=self._cluster.quorum())
+            except NotYetError as exc:
+                facts = attrs.evolve(facts, why_no_quorum=str(exc))
+        return make_plan(self._goal, facts, self.ledger)
+
+    def carry_out(self, plan: Plan) -> Plan:
+        """Returns the plan that remains, which has work only because of servers left out. Raises StoppedError."""
+        self._remember(plan)
+        self._prepare(plan.switches.values())
+        self._is_plan_outdated = plan.has_work  # The user's answer and the preparation can take long.
+
+        for phase in (
+            self._start_nodes,
+            self._repair_voters,
+            self._change_voters,
+            self._switch_voters,
+            self._start_brokers,
+            self._resume_roll,
+            self._roll_brokers,
+            self._retire_nodes,
+        ):
+            plan = self._refreshed(plan)
+            phase(plan)
+
+        plan = self._refreshed(plan)
+        for server in (*plan.switches, *plan.new_voters):
+            raise StoppedError(f"{server}: it has stopped or changed since its turn", server)
+        self._hosts.create_reserves(plan.servers)
+        if not plan.left_out:
+            self._save(replace(self.ledger, stage=self._goal.stage))
+        return plan
+
+    def _refreshed(self, plan: Plan) -> Plan:
+        if not self._is_plan_outdated:
+            return plan
+        if plan.facts.quorum is not None or self.has_changed_servers:
+            plan = self._progress.wait("the quorum", self._survey_with_quorum)
+        else:
+            plan = self.survey()
+        self._is_plan_outdated = False
+
+        if reasons := refusals(plan, self.ledger):
+            raise StoppedError("\n".join(reasons))
+        self._remember(plan)
+        return plan
+
+    def _survey_with_quorum(self) -> Plan:
+        plan = self.survey()
+        if plan.facts.quorum is None:
+            for node in self._goal.nodes:
+                if node in plan.nodes or node.host in plan.facts.unreachable:
+                    self._require_running(node)
+            raise NotYetError("; ".join(plan.facts.conflicts.values()) or plan.facts.why_no_quorum)
+        return plan
+
+    # --- the ledger
+
+    def _remember(self, plan: Plan) -> None:
+        """The ledger has each file before any host gets it, so that a later run may replace it."""
+        texts = [text for setup in self._goal.servers.values() for text in setup.files.values()]
+        joining = self.ledger.joining | ({server.id for server in plan.switches} - plan.ids_with_data)
+        if (quorum := plan.facts.quorum) is not None:
+            joining -= {*quorum.voters, *quorum.brokers}
+
+        retired = frozenset(
+            str(server)
+            for server in self._goal.departures
+            if str(server) in self.ledger.retired or (server in plan.facts.found and server not in plan.retirements)
+        )
+        ledger = self.ledger.with_texts(texts)
+        self._save(replace(ledger, with_data=plan.ids_with_data, joining=joining, retired=retired))
+
+    def _save(self, ledger: Ledger) -> None:
+        self._store(ledger)
+        self.ledger = ledger
+
+    # --- nodes
+
+    def _start_nodes(self, plan: Plan) -> None:
+        """A node that does not vote yet is as dispensable as one that is down."""
+        pending = [node for node in plan.nodes if node in plan.switches]
+        self._switch(
+            plan, [node for node in pending if not plan.facts.found[node].is_running or node in plan.new_voters]
+        )
+
+    def _repair_voters(self, plan: Plan) -> None:
+        """A voter that earlier files have broken gets the corrected ones first, since all later gates wait for it."""
+        for node in plan.nodes:
+            if node in plan.switches and node not in plan.new_voters and not self._is_working(node):
+                self._switch_voter(plan, node)
+
+    def _change_voters(self, plan: Plan) -> None:
+        for node in plan.new_voters:
+            self._begin(f"{node}: making it a voter")
+            self._progress.wait("it to become a voter", partial(self._add_voter, node), node)
+        for node in plan.nodes:
+            self._await_voter(node, has_its_files=node not in plan.switches)
+
+        if plan.old_voter_ids and self._have_all_nodes_joined():
+            for voter_id in plan.old_voter_ids:
+                self._begin(f"node {voter_id}: removing it from the quorum")
+                self._progress.wait(f"node {voter_id} to leave the quorum", partial(self._remove_voter, plan, voter_id))
+
+    def _have_all_nodes_joined(self) -> bool:
+        return {node.id for node in self._goal.nodes} <= self._quorum().voters.keys()
+
+    def _add_voter(self, node: Server) -> None:
+        self._require_running(node)
+        self._cluster.ensure_voter(node.id, votes=True)
+
+    def _remove_voter(self, plan: Plan, voter_id: int) -> None:
+        quorum = self._cluster.quorum()
+        remaining = quorum.voters.keys() - {voter_id}
+        if 2 * self._count_working(plan, quorum, remaining) <= len(remaining):
+            raise NotYetError("too few of the other voters work")
+        self._cluster.ensure_voter(voter_id, votes=False)
+
+    def _switch_voters(self, plan: Plan) -> None:
+        """The leader comes last, so that the leadership moves only once."""
+        pending = [node for node in plan.nodes if node in plan.switches]
+        while pending:
+            leader = self._quorum().leader
+            node = next((node for node in pending if node.id != leader), pending[0])
+            pending.remove(node)
+            self._switch_voter(plan, node)
+
+    def _switch_voter(self, plan: Plan, node: Server) -> None:
+        self._prepare([plan.switches[node]])  # Nothing slow may come between the gate and the restart.
+        if plan.switches[node].action != Action.RELOAD:
+            self._progress.wait(f"a voter to spare for {node}", partial(self._require_spare_voter, plan, node))
+        self._switch(plan, [node])
+        self._await_voter(node, has_its_files=True)
+
+    def _require_spare_voter(self, plan: Plan, node: Server) -> None:
+        quorum = self._cluster.quorum()
+        if quorum.tolerates >= 1 or len(quorum.voters) < _VOTERS_WITH_A_SPARE:
+            return
+
+        # The voter that the quorum lacks may be this very node.
+        working_others = self._count_working(plan, quorum, quorum.voters.keys() - {node.id})
+        if self._is_working(node) or 2 * working_others <= len(quorum.voters):
+            raise NotYetError("HEALTH has tolerates=0, so the restart would stop all writes; see `yakt health`")
+
+    def _count_working(self, plan: Plan, quorum: Quorum, voter_ids: Collection[int]) -> int:
+        """Skipped and removed nodes are not asked, so only the leader vouches for them."""
+        fetching = {voter_id for voter_id in voter_ids if quorum.voters[voter_id].is_fetching}
+        failing = {node.id for node in plan.nodes if node.id in fetching and not self._is_working(node)}
+        return len(fetching - failing)
+
+    def _is_working(self, node: Server) -> bool:
+        try:
+            self._cluster.require_voter(node)
+        except NotYetError:
+            return False
+        return True
+
+    def _await_voter(self, node: Server, *, has_its_files: bool) -> None:
+        def attempt() -> None:
+            self._require_running(node)
+            if has_its_files:
+                self._cluster.require_keys(node)
+            self._cluster.require_voter(node)
+
+        self._progress.wait("it to be a working voter", attempt, node)
+
+    def _retire_nodes(self, plan: Plan) -> None:
+        if len(plan.brokers) < len(self._goal.brokers) and plan.retirements:
+            self._progress.say("The skipped brokers still list the removed nodes. They need one of the others.")
+        for server in plan.retirements:
+            if server.role == NODE and server.id not in plan.old_voter_ids:
+                self._retire(plan, server)
+
+    # --- brokers
+
+    def _start_brokers(self, plan: Plan) -> None:
+        """Bring all brokers into service, because a roll never restarts one that is down."""
+        quorum = plan.facts.quorum or self._quorum()
+        moved_ids = {server.id for server in plan.retirements}
+        stopped = [broker for broker in plan.brokers if not plan.facts.found[broker].is_running]
+        self._start_and_await(plan, [broker for broker in stopped if broker.id not in moved_ids])
+
+        # Fenced brokers may be about to return, or be the only ones with records in memory, so they take turns.
+        for broker in plan.brokers:
+            if broker in stopped or quorum.is_serving(broker.id):
+                continue
+            if broker in plan.switches and not self._quorum().is_serving(broker.id):
+                self._start_and_await(plan, [broker])
+            else:
+                self._await_broker(broker, earlier=None)
+
+        for broker in plan.brokers:
+            if broker.id in moved_ids:
+                self._move_broker(plan, broker)
+
+    def _move_broker(self, plan: Plan, broker: Server) -> None:
+        has_arrived = plan.facts.found[broker].is_running
+        for old in plan.retirements:
+            if old.id == broker.id:
+                if plan.facts.found[old].is_running and not has_arrived:
+                    self._progress.wait(f"a safe moment to stop {old}", partial(self._cluster.require_dispensable, old))
+                self._retire(plan, old)
+        if not has_arrived:
+            self._start_and_await(plan, [broker])
+
+    def _start_and_await(self, plan: Plan, brokers: Sequence[Server]) -> None:
+        if not brokers:
+            return
+        for broker in brokers:
+            if any(old.id == broker.id for old in self._goal.departures):
+                self._progress.wait(f"the earlier process of {broker} to end", partial(self._require_fenced, broker))
+        earlier = self._quorum().brokers
+        self._switch(plan, brokers)
+        for broker in brokers:
+            self._await_broker(broker, earlier.get(broker.id))
+
+    def _require_fenced(self, broker: Server) -> None:
+        if self._cluster.quorum().is_serving(broker.id):
+            raise NotYetError("the broker is still unfenced; if it runs on its old host, stop it there")
+
+    def _await_broker(self, broker: Server, earlier: Registration | None) -> None:
+        """A process that has just died can still be unfenced, so a start must show as a new epoch."""
+
+        def attempt() -> None:
+            self._require_running(broker)
+            registration = self._cluster.quorum().brokers.get(broker.id)
+            if registration is None or (earlier is not None and registration.epoch == earlier.epoch):
+                raise NotYetError("it has not registered")
+            if registration.is_fenced:
+                raise NotYetError("it is fenced")
+
+        self._progress.wait("it to serve", attempt, broker)
+        self._is_plan_outdated = True
+
+    def _resume_roll(self, plan: Plan) -> None:
+        """Only the unfinished roll knows which brokers it must judge before the same files reach the next one."""
+        progress = self._roller.progress()
+        begun = [broker for broker in plan.brokers if progress.get(broker.id, "pending") != "pending"]
+        if begun:
+            self._roll(plan, [broker for broker in plan.brokers if broker in begun or broker in plan.switches])
+
+    def _roll_brokers(self, plan: Plan) -> None:
+        if brokers := [broker for broker in plan.brokers if broker in plan.switches]:
+            self._roll(plan, brokers)
+
+    def _roll(self, plan: Plan, brokers: Sequence[Server]) -> None:
+        # A roll repeats a restart that it has not seen to its end, even if that broker has its files by now.
+        self._prepare([plan.switches.get(broker, Switch(server=broker, action=Action.RESTART)) for broker in brokers])
+        self._prepared.clear()
+        self._is_plan_outdated = True
+
+        quorum = plan.facts.quorum or self._quorum()
+        members = {*quorum.voters, *quorum.brokers}
+        skipped_ids = members & {*(server.id for server in plan.left_out), *self._goal.removed_ids}
+        self._progress.say(f"Restarting the brokers on {', '.join(broker.host for broker in brokers)} with yakt roll")
+        try:
+            self._roller.roll(brokers, skipped_ids)
+        except StoppedError as exc:
+            self.has_changed_servers |= exc.server is not None
+            raise
+        self.has_changed_servers = True
+
+    # --- both
+
+    def _prepare(self, switches: Collection[Switch]) -> None:
+        if new := [switch for switch in switches if self._prepared.get(switch.server) != switch]:
+            self._progress.say(f"Preparing {', '.join(dict.fromkeys(switch.server.host for switch in new))}")
+            self._hosts.prepare(new)
+            self._prepared |= {switch.server: switch for switch in new}
+
+    def _switch(self, plan: Plan, servers: Sequence[Server]) -> None:
+        self._prepare([plan.switches[server] for server in servers])
+        for server in servers:
+            self._begin(f"{server}: {self._prepared.pop(server).action}ing")
+        self._hosts.switch(servers)
+
+    def _retire(self, plan: Plan, server: Server) -> None:
+        """If another server has taken over the host's service, only the old key remains."""
+        has_successor = any((other.role, other.host) == (server.role, server.host) for other in plan.servers)
+        is_installed = plan.facts.found[server].setup.id == server.id
+        self._begin(f"{server}: stopping it for good")
+        self._hosts.retire(server, stops_service=is_installed and not has_successor)
+
+    def _begin(self, change: str) -> None:
+        self._progress.say(change)
+        self.has_changed_servers = True
+        self._is_plan_outdated = True
+
+    def _require_running(self, server: Server) -> None:
+        if (process := self._hosts.process(server)) != Process.RUNNING:
+            raise StoppedError(f"{server}: its service has {process}", server)
+
+    def _quorum(self) -> Quorum:
+        return self._progress.wait("the quorum", self._cluster.quorum)

@@ -1,0 +1,128 @@
+"""The variables and functions that the shell scripts in `scripts/` are given. Every name and path is quoted here."""
+
+import base64
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
+from importlib import resources
+from pathlib import Path
+
+from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.apply.plan import Switch
+from yakt.ops.setup.init import broker_files, installation
+from yakt.ops.setup.init.formats import decoded
+from yakt.ops.setup.init.installation import BROKER, NODE
+
+RUN = Path("/run/yakt-apply")
+
+
+def stage_of(server: Server, run_id: str) -> Path:
+    """Where one run keeps a server's new files."""
+    return RUN / f"stage-{run_id}" / server.role.unit
+
+
+def session_script(switch_wait_s: float) -> str:
+    """Load all functions into a root shell, and lock its host."""
+    variables = _variables({"RUN": RUN, "SWITCH_WAIT_S": int(switch_wait_s)})
+    return "\n".join([variables, *_scripts("common", "session", "inspect", "prepare"), "open_session"])
+
+
+def for_server(goal: Goal, server: Server, run_id: str) -> str:
+    """The lines that precede every call about this server."""
+    role = server.role
+    stage = stage_of(server, run_id)
+    variables = {
+        "CLUSTER_ID": goal.cluster_id,
+        "ROLE": role.name,
+        "UNIT": role.unit,
+        "UNIT_FILE": role.unit_file,
+        "SOFTWARE": role.software,
+        "EXTRAS": installation.EXTRAS,
+        "STATE": role.state,
+        "SETTINGS": role.settings,
+        "FILES": _list(role.files(server.id)),
+        "READ_AT_START": role.settings if role == NODE else _list(role.files(server.id)),
+        "MACHINE_RECORD": installation.machine_record(server.id),
+        "RETIRED": role.config / ".retired",
+        "RUN": RUN,
+        "STAGE": stage,
+        "STAMP": RUN / f"{role.unit}.started",
+    }
+    format_storage = installation.format_storage(goal.cluster_id, str(stage / broker_files.FILE), only_new=True)
+    functions = {
+        "create_node_user": installation.CREATE_NODE_USER,
+        "link_programs": installation.LINK_PROGRAMS,
+        "write_machine_record": installation.write_machine_record(goal.cluster_id, server.id),
+        "disable_service": role.disable,
+        "format_storage": f"runuser -u {BROKER.unit} -- {BROKER.software}/bin/{format_storage}",
+    }
+    return "\n".join([_variables(variables), *(f"{name}() {{ {body}; }}" for name, body in functions.items())])
+
+
+def for_switch(goal: Goal, switch: Switch) -> str:
+    """The variables that describe a switch."""
+    wanted = goal.servers[switch.server]
+    listeners = broker_files.properties_in(wanted.files.get(BROKER.settings, "")).get("listeners", "")
+    port = re.search(r":([1-9][0-9]{0,4})\s*(,|$)", listeners)
+    return _variables(
+        {
+            "ACTION": switch.action,
+            "CHANGED_FILES": _list(switch.files),
+            "NEEDS_RELEASE": "yes" if switch.needs_release else "",
+            "NEEDS_MACHINE_RECORD": "yes" if switch.needs_machine_record else "",
+            "NEW_DIRECTORIES": _list(switch.new_directories),
+            "KEPT_DIRECTORIES": _list(path for path in wanted.directories if path not in switch.new_directories),
+            "DROPPED_DIRECTORIES": _list(switch.dropped_directories),
+            "PORT": port[1] if port else "",
+        }
+    )
+
+
+def staging_commands(goal: Goal, switch: Switch, run_id: str) -> Iterator[str]:
+    """Stage the server's files, and the script `switch`, whose argument is the function to run."""
+    server = switch.server
+    files = goal.servers[server].files
+    texts = {path.name: text for path, text in files.items()}
+    if server.role == NODE:
+        texts["checked-node.toml"] = _with_staged_keys(files, stage_of(server, run_id))
+    else:
+        texts[BROKER.unit_file.name] = _packaged(BROKER.unit_file.name)
+
+    yield "begin_stage"
+    for name, text in texts.items():
+        # The server's user must not be able to change what root will run.
+        owner = "root" if name == server.role.unit_file.name else server.role.unit
+        yield stage_file(name, owner, text.encode(errors="surrogateescape"))
+    inputs = [for_server(goal, server, run_id), for_switch(goal, switch)]
+    script = "\n".join(["set -e", *inputs, *_scripts("common", "inspect", "switch"), '"$1"\n'])
+    yield stage_file("switch", "root", script.encode())
+
+
+def stage_file(name: str, owner: str, content: bytes) -> str:
+    """The command that appends to a staged file."""
+    return shlex.join(["stage_file", name, owner, base64.b64encode(content).decode()])
+
+
+def _with_staged_keys(files: Mapping[Path, str], stage: Path) -> str:
+    text = decoded(files[NODE.settings])
+    for path in files:
+        text = re.sub(rf"""(?<=["']){re.escape(str(path))}(?=["'])""", str(stage / path.name), text)
+    return text
+
+
+def _variables(values: Mapping[str, object]) -> str:
+    return "\n".join(f"{name}={shlex.quote(str(value))}" for name, value in values.items())
+
+
+def _list(items: Iterable[object]) -> str:
+    return "\n".join(map(str, items))
+
+
+def _scripts(*names: str) -> list[str]:
+    return [_packaged(f"scripts/{name}.sh") for name in names]
+
+
+@cache
+def _packaged(name: str) -> str:
+    return resources.files("yakt.ops.apply").joinpath(name).read_text("utf-8")

@@ -1,0 +1,92 @@
+# shellcheck shell=sh
+# Reports what the host has of one server, as lines of "fact NAME VALUE". Nothing is changed.
+# shellcheck disable=SC2046,SC2086
+
+fact() {
+    printf 'fact %s %s\n' "$1" "${2-}"
+}
+
+file_fact() {
+    [ -e "$2" ] || return 0
+    content=$(base64 -w 0 "$2")
+    fact "$1" "$content"
+}
+
+inspect_server() {
+    process=$(process_state)
+    fact process "$process"
+    fact service "$(service_state)"
+    for path in $FILES; do file_fact "$path" "$path"; done
+
+    if [ "$process" = running ] && is_stale; then fact stale; fi
+    if has_stray_process; then fact stray; fi
+    "inspect_$ROLE"
+}
+
+inspect_node() {
+    release=$(release_in "$SOFTWARE")
+    fact release "$release"
+    if grep -qsxF -e "$CLUSTER_ID" "$MACHINE_RECORD"; then fact record; fi
+    if [ -z "$release" ] && ! python3 -c 'import ensurepip, tomllib' 2> /dev/null; then
+        fact lacks "Python 3.11 or newer with venv"
+    fi
+}
+
+inspect_broker() {
+    [ -x "$SOFTWARE/bin/kafka-storage.sh" ] || fact lacks "Kafka in $SOFTWARE"
+    id "$UNIT" > /dev/null 2>&1 || fact lacks "the user $UNIT"
+}
+
+service_state() {
+    case $(property LoadState):$(systemctl is-enabled "$UNIT.service" 2> /dev/null) in
+        *masked*) echo masked ;;
+        not-found:*) echo missing ;;
+        *:disabled | *:linked*) if [ -e "$RETIRED" ]; then echo retired; else echo disabled; fi ;;
+        *) echo enabled ;;
+    esac
+}
+
+is_stale() {
+    if [ "$(head -n 1 "$STAMP" 2> /dev/null)" = "$(property InvocationID)" ]; then
+        [ "$(cat "$STAMP")" != "$(start_stamp)" ]
+    else
+        has_files_newer_than_process || runs_other_kafka
+    fi
+}
+
+# Unlike the time of modification, the time of change cannot be carried over by a copy.
+has_files_newer_than_process() {
+    started=$(systemctl show --timestamp=us --value -p ExecMainStartTimestamp "$UNIT.service" 2> /dev/null) ||
+        started="$(property ExecMainStartTimestamp) + 1 second" # Before version 247, systemd prints whole seconds.
+    newer=$(find -L $(files_read_at_start) -maxdepth 0 -newerct "$started") || return 0
+    [ -n "$newer$(find "$SOFTWARE" -maxdepth 0 -type l -newerct "$started")" ]
+}
+
+runs_other_kafka() {
+    jar=$(find "/proc/$(property MainPID)/fd" -lname '*/libs/kafka-clients-*.jar*' -printf '%l' -quit 2> /dev/null)
+    [ -n "$jar" ] && [ ! -e "$SOFTWARE/libs/${jar##*/}" ]
+}
+
+# A process in a container has its own root directory, and so is another server.
+has_stray_process() {
+    if [ "$ROLE" = node ]; then program=serve argument=$SETTINGS; else program=kafka.Kafka argument=kafka.Kafka; fi
+    for line in $(set +f; grep -lszxF -e "$program" /proc/[0-9]*/cmdline); do
+        process_directory=${line%/cmdline}
+        grep -qszxF -e "$argument" "$line" || continue
+        [ "$(stat -L -c %d:%i "$process_directory/root/etc" 2>&1)" = "$(stat -L -c %d:%i /etc)" ] || continue
+        groups=$(cat "$process_directory/cgroup" 2> /dev/null) || continue
+        case $groups in */"$UNIT.service"*) ;; *) return 0 ;; esac
+    done
+    return 1
+}
+
+# $1 numbers the directory $2.
+inspect_directory() {
+    [ -d "$2" ] || return 0
+    fact "inode$1" "$(stat -L -c %d:%i "$2")"
+    file_fact "meta$1" "$2/meta.properties"
+    partition=$(first_partition "$2")
+    metadata=$(first_metadata_file "$2")
+    [ -z "$partition" ] || fact "partitions$1"
+    [ -z "$metadata" ] || fact "metadata$1"
+}
