@@ -15,6 +15,16 @@ def backdate_certificate(host, ca_key_file, end):
     file.write_bytes(_CERTIFICATE.sub(lambda found: _ending_at(end, found[0], ca_key), file.read_bytes()))
 
 
+def backdate_directory(cluster, end):
+    """The same for all certificates in a directory from `yakt init`."""
+    ca_key = serialization.load_pem_private_key((cluster / "admin/ca.key").read_bytes(), None)
+    for file in cluster.glob("admin/*.pem"):
+        if file.name != "ca.pem":
+            text = _CERTIFICATE.sub(lambda found: _ending_at(end, found[0], ca_key), file.read_bytes())
+            for copy in cluster.glob(f"*/{file.name}"):
+                copy.write_bytes(text)
+
+
 def _ending_at(end, pem, ca_key):
     old = x509.load_pem_x509_certificate(pem)
     builder = (

@@ -4,7 +4,7 @@ import re
 import time
 from datetime import UTC, datetime, timedelta
 
-from tests.lifecycle.ageing import backdate_certificate
+from tests.lifecycle.ageing import backdate_certificate, backdate_directory
 from tests.lifecycle.cluster import BROKERS
 from tests.lifecycle.typing_steps import steps_of
 from tests.support import manual
@@ -29,14 +29,14 @@ def let_a_year_pass(cluster, *, left_s):
 def renew(cluster):
     certificate = cluster.hosts["n1"].root / "etc/yakt/node1.pem"
     old = certificate.read_text()
-    cluster.operator.follow_printed(cluster.operator.follow_manual("security.md", "Renew the certificates"))
+    cluster.operator.change("security.md", "Renew the certificates")
     assert certificate.read_text() != old
 
 
 def renew_forgetfully(cluster, end):
     """Forget the copies to a node and a broker, and put off the restarts. HEALTH must name whatever is left to do."""
     operator = cluster.operator
-    *steps, check = steps_of(operator.follow_manual("security.md", "Renew the certificates"))
+    *steps, check = steps_of(operator.type("yakt init cluster --renew"))
     [roll] = [step for step in steps if "yakt roll" in step.script]
     steps.remove(roll)
 
@@ -97,10 +97,10 @@ def _roll(cluster, only):
     cluster.ask(f"roll test.roll {login} --only {only} --canary 0 -- ssh {{host}} sudo systemctl restart kafka")
 
 
-def rotate_ca(cluster):
+def rotate_ca_by_steps(cluster):
     """Afterwards, neither a copy of an old key works, nor a password that was set with it."""
     operator = cluster.operator
-    trust, issue, finish = manual.scripts("security.md", "Rotate the CA")[0].splitlines()
+    trust, issue, finish = manual.scripts("security.md", "Rotate the CA")[0].splitlines()[::2]
     cluster.admin.run("cp cluster/b1/broker11.pem stolen.pem")
     operator.follow_printed(operator.type(trust))
     operator.follow_printed(operator.type(issue))
@@ -108,7 +108,18 @@ def rotate_ca(cluster):
     # The old key works until the last stage.
     cluster.ask("scram set all-brokers password=planted --cert stolen.pem --key stolen.pem")
     *steps, check = steps_of(operator.type(finish))
-    printed = "".join(operator.follow_step(step) for step in steps)
+    [trial] = [step for step in steps if step.text.startswith("Try the old key")]
+    others = (*cluster.nodes, "b1", "b2", "shop")
+    printed = "".join(operator.follow_step(step, only_on=others) for step in steps if step != trial)
+
+    # The operator has forgotten b3, and only the trial of the old key shows that.
+    said = cluster.admin.run(trial.script.replace("sleep 1", "break"))
+    assert re.findall(r"still works on (\w+)", said) == ["b3"]
+    for step in steps:
+        if step.hosts:
+            operator.follow_step(step, only_on=["b3"])
+    _roll(cluster, "13")
+    operator.follow_step(trial)
     for host in cluster.nodes:
         assert not _is_accepted(cluster, "stolen.pem", host)
         assert _is_accepted(cluster, "cluster/b1/broker11.pem", host)
@@ -117,3 +128,33 @@ def rotate_ca(cluster):
     assert "super_user_password" in cluster.ask("check", check=False)
     assert "all-brokers" not in operator.follow_manual("security.md", "Lock out a stolen key")
     operator.follow_step(check)
+
+
+def rotate_ca(cluster):
+    cluster.admin.run("cp -a cluster second-laptop")
+    printed = cluster.operator.change("security.md", "Rotate the CA")
+    assert printed.count("prometheus is locked out by this stage") == 2
+
+    for host in cluster.nodes:
+        assert not _is_accepted(cluster, "second-laptop/admin/admin.pem", host)
+    for host in BROKERS if cluster.has_brokers else ():
+        connect = f"openssl s_client -tls1_2 -connect {host}:9092 -cert"
+        cluster.admin.run(f"{connect} cluster/admin/admin.pem; ! {connect} second-laptop/admin/admin.pem")
+    said = cluster.ask(f"apply second-laptop --overwrite {','.join(cluster.nodes)}", check=False)
+    assert "n1: node 1: its new ca.pem would bring back a CA" in said
+
+
+def _let_all_expire(cluster, *, within_s):
+    """All servers run with certificates that have ended, and the administrator's has ended too."""
+    end = datetime.now(UTC) + timedelta(seconds=within_s)
+    backdate_directory(cluster.admin.home / "cluster", end)
+    cluster.operator.apply("-- --canary 0")
+    time.sleep(max(0, end.timestamp() + 1 - time.time()))
+    assert not _is_accepted(cluster, "cluster/admin/admin.pem", "n1")
+
+
+def renew_after_expiry(cluster):
+    _let_all_expire(cluster, within_s=30 + cluster.seconds["renew the certificates"])
+    printed = cluster.operator.type("yakt init cluster --renew")
+    assert "stop the services" in cluster.ask("apply cluster", check=False)
+    cluster.operator.follow_printed(printed)

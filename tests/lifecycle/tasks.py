@@ -38,27 +38,55 @@ def _wait_until_started(broker):
     eventually(lambda: "Kafka Server started" in broker.journal("kafka"), pause_s=2)
 
 
-def upgrade_yakt(cluster, wheel):
-    operator = cluster.operator
+def use_apply(cluster, wheel):
+    """The administrator gets the checkout's release, and all wheels in `dist`."""
+    software.install_yakt(cluster.admin)
+    cluster.admin.run("mkdir -p dist; cp /mnt/*.whl dist")
+    cluster.operator.uses_apply = True
+    cluster.operator.words["VERSION"] = wheel.version
+
+
+def set_up_by_apply(cluster, wheel):
+    use_apply(cluster, wheel)
+    cluster.hosts.boot(*cluster.nodes)
+    cluster.operator.type(
+        f"yakt init cluster --hosts {','.join(cluster.nodes)} --brokers b1,b2,b3 --release-version 4.4", after=""
+    )
+    cluster.operator.change("operations.md", "2. Start the servers", 1)
+    cluster.ask("acl add topic/shop. --principal User:CN=shop --operation READ")
+
+
+def edit_nodes(cluster):
+    leader = cluster.leader()
+    cluster.admin.run("sed -i 's/^default_replication.*/&\\ndefault_partitions = 2/' cluster/n?/node.toml")
+    printed = cluster.operator.apply()
+    assert printed.count("restart: node.toml (controller.default_partitions)") == 3
+    assert re.findall(r"(\w+): node \d: restarting", printed)[2:] == [leader]
+
+
+def install_release(cluster, wheel):
+    """Upgrade or roll back."""
+    cluster.operator.words["VERSION"] = wheel.version
+    cluster.operator.change("operations.md", "Rolling upgrade")
     for host in cluster.nodes:
-        operator.follow_manual("operations.md", "Rolling upgrade", 0, 2, n1=host, VERSION=wheel.version)
         assert wheel.version in cluster.ask(f"hello --server {host}")
-    operator.type(f"sudo /opt/yakt/bin/pip install /mnt/{wheel.file.name}")
-    operator.follow_printed(operator.follow_manual("operations.md", "Rolling upgrade", 3))
-    assert (cluster.admin.home / "cluster/admin/alerts.yml").exists()
+        assert wheel.version in cluster.hosts[host].run("yakt --version")
 
 
 def upgrade_kafka(cluster, kafka):
     operator = cluster.operator
     for host in BROKERS:
         software.install_kafka(cluster.hosts[host], kafka)
-    operator.follow_manual("operations.md", "Upgrade Kafka", 0)
+    operator.change("operations.md", "Upgrade Kafka", 0)
     for host in BROKERS:
         assert f"Kafka version: {kafka.version}" in cluster.hosts[host].journal("kafka")
 
+
+def raise_feature_levels(cluster):
+    operator = cluster.operator
     hint = re.findall('hint="(.*?)"', operator.follow_manual("operations.md", "Raise the feature levels"))[-1]
     operator.type(f"yakt {hint.removeprefix('yakt ')}")
-    operator.follow_printed(operator.follow_manual("operations.md", "Upgrade Kafka", 1))
+    operator.change("operations.md", "Upgrade Kafka", 1)
     assert "hint=" not in cluster.ask("feature list")
 
 
@@ -74,17 +102,23 @@ def move_node(cluster):
 
 
 def remove_node(cluster):
-    _change_nodes(cluster, "Remove a node", ["n1", "n2", "n5"])
+    _change_nodes(cluster, "Remove a node", [host for host in cluster.nodes if host != "n4"])
 
 
 def _change_nodes(cluster, heading, expected):
-    cluster.operator.follow_printed(cluster.operator.follow_manual("operations.md", heading))
+    assert not re.search(r"node \d: restart", cluster.operator.change("operations.md", heading))
     assert re.findall(r"- voter .*address=(\w+)", cluster.ask("quorum show")) == expected
+    for host in set(cluster.nodes) - set(expected):
+        assert cluster.hosts[host].run(
+            "systemctl is-active yakt || systemctl is-enabled yakt", check=False
+        ).split() == ["inactive", "disabled"]
     cluster.nodes = expected
 
 
 def replace_disk(cluster):
-    cluster.operator.follow_manual("operations.md", "Replace a lost or corrupt disk")
+    cluster.operator.follow_manual("operations.md", "Replace a lost or corrupt disk", 0)
+    assert "give --empty-disk" in cluster.ask("apply cluster --skip b1,b2,b3", check=False)
+    cluster.operator.change("operations.md", "Replace a lost or corrupt disk", 1)
 
 
 def back_up(cluster):
@@ -99,7 +133,7 @@ def try_backup(cluster):
 def recover_quorum(cluster):
     # The survivor stops last, so that no other log is more recent.
     for host in reversed(cluster.nodes):
-        cluster.operator.type("sudo systemctl stop yakt", host)
+        cluster.operator.type("sudo systemctl disable --now yakt", host)
     cluster.operator.follow_manual("backups.md", "Recover from quorum loss")
 
 
@@ -108,6 +142,7 @@ def restore(cluster):
     operator = cluster.operator
     cluster.ask("acl add topic/later --principal User:later --operation READ")
     operator.follow_manual("backups.md", "Restore one node", 0)
+    assert "No server has changed" in cluster.ask("apply cluster", check=False)
     operator.type("ssh n1 'cat > monday.backup' < monday.backup")
     source = "monday.backup"
     if cluster.has_brokers:

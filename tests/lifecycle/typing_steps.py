@@ -45,6 +45,7 @@ class Operator:
         self.has_brokers = has_brokers
         self.effort = Counter()
         self.words = {}
+        self.uses_apply = False
 
     def type(self, script, host=ADMIN, *, after=None):
         """`after` is a command that prepares the shell. By default, the administrator logs in."""
@@ -67,6 +68,34 @@ class Operator:
             place = re.match(r"# On .*", script)
             for host in re.findall(_HOST, place[0]) if place else [ADMIN]:
                 printed = self.type(self._with_node_id(script, host), host)
+        return printed
+
+    def change(self, page, heading, index=0, *, options=""):
+        """Type a script with `yakt init` and `yakt apply`. Without `uses_apply`, printed steps replace the latter."""
+        script = re.sub(r"\w+", lambda word: self.words.get(word[0], word[0]), manual.scripts(page, heading)[index])
+        return self.change_by(script, options=options)
+
+    def change_by(self, script, *, options=""):
+        printed = applied = ""
+        for line in script.splitlines():
+            if line.startswith("yakt init"):
+                printed = self.type(line, after="")
+            elif self.uses_apply:
+                applied += self.apply(f"{line.removeprefix('yakt apply cluster')} {options}")
+                # The other steps are for the application, and are not counted.
+                counted = self.effort["commands"]
+                self.follow_printed(re.sub(r".*yakt apply.*\n", "", printed))
+                self.effort["commands"] = counted
+            else:
+                self.follow_printed(printed)
+        return applied
+
+    def apply(self, options="", *, status=0):
+        """Without brokers, their hosts are skipped, so that success has the status 5."""
+        skip = "" if self.has_brokers else "--skip b1,b2,b3"
+        printed = self.type(f"yakt apply cluster {skip} {options} && echo status 0 || echo status $?", after="")
+        success = "All hosts match the directory.\nstatus 0" if self.has_brokers else "Skipped: b1, b2, b3.\nstatus 5"
+        assert printed.endswith(f"status {status}\n" if status else f"{success}\n")
         return printed
 
     def _with_node_id(self, script, host):
@@ -92,7 +121,7 @@ class Operator:
         return ""
 
     def _is_left_out(self, step):
-        is_for_kafka = re.search("kafka|yakt check", step.script)
+        is_for_kafka = re.search("kafka|yakt check|:9092", step.script)
         needs_other_programs = re.search("pip wheel|kafka-console-producer|prometheus", step.script)
         return needs_other_programs or (is_for_kafka and not self.has_brokers)
 
@@ -103,7 +132,7 @@ class Operator:
             self.effort["copies"] += 1
 
         # The step's text offers a service instead of a broker in the foreground.
-        script = re.sub(r".*kafka-server-start.*", "sudo systemctl start kafka", step.script)
+        script = re.sub(r".*kafka-server-start.*", "sudo systemctl enable --now kafka", step.script)
         self.type(script.replace("USER", host), host)
         if host == "shop" and "restart" in step.text.lower():
             self.type("sudo systemctl restart shop", host)

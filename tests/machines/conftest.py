@@ -92,7 +92,7 @@ def upgraded(of_old_release, new_wheel):
         mkdir yakt.service.d
         printf '[Service]\\nLimitNOFILE=70000\\n' > yakt.service.d/override.conf""")
     installing.require_mount(cluster.disks[2])
-    installing.follow_manual(cluster, "Rolling upgrade", new_wheel, cluster.guests)
+    installing.follow_manual(cluster, "Upgrade by hand", new_wheel, cluster.guests)
     return _in_use(cluster)
 
 

@@ -50,5 +50,5 @@ def follow_manual(cluster, heading, wheel, guests):
 
 def require_mount(disk):
     """Add the manual's drop-in for a disk that the unit does not wait for."""
-    script = manual.scripts("operations.md", "Rolling upgrade")[1]
+    script = manual.scripts("operations.md", "Upgrade by hand")[1]
     disk.guest.run(script.replace("DIRECTORY", disk.mount_point))

@@ -140,7 +140,7 @@ class TestAfterUpgrade(Reboots):
         assert cluster.service("LimitNOFILE") == ["70000"] * 3
 
     def test_the_new_unit_runs_the_old_release(self, cluster, old_wheel, new_wheel):
-        for heading, wheel in (("Rollback", old_wheel), ("Rolling upgrade", new_wheel)):
+        for heading, wheel in (("Roll back by hand", old_wheel), ("Upgrade by hand", new_wheel)):
             installing.follow_manual(cluster, heading, wheel, cluster.guests[:1])
             assert cluster.service("StateDirectory") == ["yakt yakt-machine"] * 3
             cluster.store()
