@@ -146,9 +146,9 @@ def put_back(cluster, case):
     for host in BROKERS:
         operator.type(create_reserves.replace("DIRECTORIES", f"{NODE_DATA[host]} {BROKER_DATA[host]}"), host)
 
-    set_old_value, delete = manual.scripts(PAGE, PUT_BACK)
-    script = set_old_value + delete.replace(" retention.ms", "") if case.has_own_retention else delete
-    operator.type(script.replace("TOPIC", flood.TOPIC))
+    operator.follow_manual(PAGE, PUT_BACK, 0)
+    if case.has_own_retention:
+        operator.follow_manual(PAGE, PUT_BACK, 1)
 
 
 def settings_and_reserves(cluster):

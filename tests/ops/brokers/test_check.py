@@ -64,10 +64,19 @@ def test_the_defaults_of_releases_are_a_risk_only_if_somebody_has_set_them():
         (POLICY, ("", "delete"), []),
         ("log.message.timestamp.type", ("CreateTime", "LogAppendTime"), []),
         ("offsets.retention.minutes", (1, 2), []),
+        ("min.insync.replicas", (2, 3), []),
     ],
 )
 def test_a_command_is_printed_only_for_a_dynamic_value_that_keeps_the_most(key, values, expected):
     assert changes(difference(*({key: value} for value in values))) == expected
+
+
+def test_no_command_stores_a_bound_that_falls_back_to_the_older_property():
+    older = "log.message.timestamp.difference.max.ms"
+    finding = difference({AFTER: UNLIMITED, older: 5}, {AFTER: UNLIMITED})
+    assert finding["commands"] == []
+    assert f"{older}: delete that property" in finding["advice"]
+    assert difference({AFTER: UNLIMITED, older: UNLIMITED}, {AFTER: UNLIMITED}) is None
 
 
 def test_no_command_overrides_the_file_of_a_broker_that_is_down():

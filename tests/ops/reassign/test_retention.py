@@ -6,7 +6,7 @@ from tests.support.checking import check, printed_commands
 from tests.support.polling import eventually
 from yakt import cli
 from yakt.ops.reassign.model import Entry, Retentions
-from yakt.ops.reassign.retention import retention_warnings
+from yakt.ops.reassign.retention import retention_warnings, with_absent_receivers
 from yakt.testing import KafkaCluster
 
 DEFAULTS = {
@@ -34,6 +34,11 @@ def test_only_a_default_that_may_decide_for_the_topic_is_warned_of(was, replicas
     warnings = retention_warnings([Entry("orders", 0, replicas, was)], retentions)
     assert len(warnings) == (expected is not None)
     assert all(expected in warning for warning in warnings)
+
+
+def test_a_broker_that_is_down_is_warned_of_only_if_it_receives_a_partition():
+    entries = [Entry("orders", 0, (11, 16), (11, 15))]
+    assert with_absent_receivers(Retentions(DEFAULTS), entries).unknown == {16: "it is down"}
 
 
 @pytest.mark.slow

@@ -26,7 +26,7 @@ CHECK = (
             Option(
                 key="examples",
                 type=Integer(1, EXAMPLES_MAX),
-                text="how many topics or brokers each finding and its commands name (default: 3)",
+                text="how many topics each finding and its commands name (default: 3)",
             ),
         ),
         works_ms=WHAT_IF_MS,

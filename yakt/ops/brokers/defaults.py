@@ -15,7 +15,8 @@ TIMESTAMP_TYPE = "log.message.timestamp.type"
 TIMESTAMP_BOUNDS = ("log.message.timestamp.before.max.ms", "log.message.timestamp.after.max.ms")
 TIMESTAMP_DIFFERENCE = "log.message.timestamp.difference.max.ms"
 """Before Kafka 4.0, this property stands in for each of the `TIMESTAMP_BOUNDS` that sets no limit."""
-_LIMITS = (*retention.LIMITS, Limit("message.max.bytes", 1_048_588))
+_MIN_ISR = Limit("min.insync.replicas", 1)
+_LIMITS = (*retention.LIMITS, Limit("message.max.bytes", 1_048_588), _MIN_ISR)
 KEYS = (
     *(key for limit in _LIMITS for key in limit.keys),
     *TIMESTAMP_BOUNDS,
@@ -46,7 +47,7 @@ def effective_values(properties: Mapping[str, str]) -> dict[str, Value]:
 
 def safest_value(key: str, values: Collection[Value]) -> Value | None:
     """The one of these values that keeps and accepts all records that the others do, if there is one."""
-    if key == TIMESTAMP_TYPE:
+    if key in (TIMESTAMP_TYPE, _MIN_ISR.key):  # A higher min ISR keeps more records, but accepts fewer.
         return None
     if key == CLEANUP_POLICY:
         mildest = retention.mildest_policy(retention.parse_policy(str(value)) for value in values)

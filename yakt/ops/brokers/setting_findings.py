@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from yakt.image.effective_configs import ConfigSource
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.certificates import NOTICE_MAX_S
+from yakt.metadata.config_keys import LONG_MAX
 from yakt.metadata.entities import Entity
 from yakt.metadata.findings import Finding, Risk
 from yakt.metadata.printable import printable
@@ -47,6 +48,11 @@ def _different_defaults(inspection: Inspection, facts: Facts, named_max: int) ->
             )
         elif key == OFFSETS_RETENTION.key:
             advice.append(f"Set {key}={safest} in the brokers' files, and restart them one at a time.")
+        elif key in TIMESTAMP_BOUNDS and safest == LONG_MAX and _has_timestamp_difference(inspection):
+            advice.append(
+                f"No stored value lifts the limit of {TIMESTAMP_DIFFERENCE}: delete that property from the brokers' "
+                "configs and files, restart those brokers one at a time, and check again."
+            )
         else:
             commands += [set_config(facts, owner, key, safest) for owner in _owners(inspection, facts, key, deviating)]
     if commands:
@@ -63,7 +69,7 @@ def _different_defaults(inspection: Inspection, facts: Facts, named_max: int) ->
         Risk.BROKER_DEFAULTS_DIFFER,
         f"{brokers_have(len(affected))} different defaults for which records are kept or accepted.",
         f"{details} In a topic without its own value, a change of the leader can delete or refuse records.",
-        " ".join(advice),
+        " ".join(dict.fromkeys(advice)),
         commands,
         len(affected),
         sorted(affected),
@@ -81,6 +87,11 @@ def _disputed_defaults(inspection: Inspection) -> dict[str, dict[int, Value]]:
     # Of the compared defaults, only the bounds of timestamps depend on the release. Every upgrade to 4.0 mixes those.
     left_to_release = {key for key in TIMESTAMP_BOUNDS if configured.isdisjoint((key, TIMESTAMP_DIFFERENCE))}
     return {key: own for key, own in by_key.items() if len(set(own.values())) > 1 and key not in left_to_release}
+
+
+def _has_timestamp_difference(inspection: Inspection) -> bool:
+    differences = (configs.get(TIMESTAMP_DIFFERENCE) for configs in inspection.configs.values())
+    return any(config is not None and config.value != str(LONG_MAX) for config in differences)
 
 
 def _owners(inspection: Inspection, facts: Facts, key: str, deviating: list[int]) -> list[Entity]:

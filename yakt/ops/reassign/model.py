@@ -32,7 +32,7 @@ class Retentions(NamedTuple):
 
     defaults: Mapping[int, Mapping[str, int | str]] = {}
     unknown: Mapping[int, str] = {}
-    """Why a live broker has not told its defaults."""
+    """Why a broker has not told its defaults."""
     topics: Mapping[str, Mapping[str, str | None]] = {}
     """The values that topics set themselves. They are read only if the defaults differ."""
 

@@ -63,6 +63,12 @@ def brokers_to_compare(entries: Sequence[Entry]) -> set[int]:
     return {broker for entry in entries if _receivers(entry) for broker in (*entry.replicas, *(entry.was or ()))}
 
 
+def with_absent_receivers(retentions: Retentions, entries: Sequence[Entry]) -> Retentions:
+    """Add the receivers that were not asked to the unknown ones. They get their partitions as soon as they return."""
+    absent = {broker for entry in entries for broker in _receivers(entry)} - retentions.defaults.keys()
+    return retentions._replace(unknown={**dict.fromkeys(absent, "it is down"), **retentions.unknown})
+
+
 def retention_warnings(entries: Sequence[Entry], retentions: Retentions) -> list[str]:
     """One warning for each broker and default, and one for all brokers whose defaults are unknown."""
     warnings = []

@@ -77,7 +77,7 @@ class Check:
     def _limits(self) -> Iterator[Finding]:
         facts = self._facts
         if facts.doubts:
-            problem = "The metadata may be incomplete or out of date."
+            problem = "What the servers have reported may be incomplete or out of date."
             yield Finding(Unchecked.STATE_UNKNOWN, problem, "Any risk may be missing.", _sentences(facts.doubts))
 
         # The text is always the same, so that it tells nothing about what is hidden.

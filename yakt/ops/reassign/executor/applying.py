@@ -32,7 +32,7 @@ from yakt.ops.reassign.executor.states import (
 from yakt.ops.reassign.executor.throttler import Throttler
 from yakt.ops.reassign.model import Entry, name_of, new_brokers
 from yakt.ops.reassign.plan_file import LockedPlan
-from yakt.ops.reassign.retention import brokers_to_compare, read_retentions, retention_warnings
+from yakt.ops.reassign.retention import brokers_to_compare, read_retentions, retention_warnings, with_absent_receivers
 from yakt.ops.reassign.space import MAX_DISK_USE
 
 
@@ -118,9 +118,10 @@ class Application:
         return seen
 
     async def _compare_retentions(self, entries: list[Entry], seen: Observation) -> None:
-        if brokers := sorted(brokers_to_compare(entries).intersection(seen.metadata.brokers)):
-            retentions = await read_retentions(self._admin, brokers, {entry.topic for entry in entries})
-            self._report.warnings(retention_warnings(entries, retentions))
+        if brokers := brokers_to_compare(entries):
+            live = sorted(brokers.intersection(seen.metadata.brokers))
+            retentions = await read_retentions(self._admin, live, {entry.topic for entry in entries})
+            self._report.warnings(retention_warnings(entries, with_absent_receivers(retentions, entries)))
 
     async def _check_space(self, moving: list[Entry], waiting: list[Entry], seen: Observation) -> None:
         log_dirs = await self._measure(moving + waiting, seen, with_old=True)
