@@ -39,7 +39,10 @@ def check_question_and_locks(cluster):
     assert "n2: node 2: restart: the process is older" in cluster.operator.apply("--dry-run", status=5)
     terminal = at_question(cluster)
     cluster.admin.run("cp -aT cluster other")
-    assert "n1: the host is locked" in cluster.ask("apply other --skip b1,b2,b3", check=False)
+    said = cluster.ask("apply other --skip b1,b2,b3", check=False)
+    for host, remedy in re.findall(r"(n\d): the host is locked.*(sudo kill \d+)", said)[1:]:
+        cluster.hosts[host].run(remedy)
+    assert re.findall(r"(n\d): the host is locked", cluster.ask("apply other --skip b1,b2,b3", check=False)) == ["n1"]
     assert answer(terminal, "")[1] == 1
     assert restarted(answer(at_question(cluster), "y")[0]) == ["n2"]
 
@@ -56,6 +59,14 @@ def check_unknown_host_key(cluster):
     cluster.admin.run("sed -i.all s/n2,// .ssh/known_hosts")
     assert "n2: Host key verification failed" in cluster.operator.apply(status=1)
     cluster.admin.run("mv .ssh/known_hosts.all .ssh/known_hosts")
+
+
+def check_two_names_of_one_machine(cluster):
+    cluster.admin.run("printf 'Host n3\\nHostName n2\\nHost b1\\nHostName n1\\n' > .ssh/config")
+    said = cluster.ask("apply cluster --skip b2,b3", check=False)
+    cluster.admin.run("rm .ssh/config")
+    assert re.findall(r"the same machine as for (\w+)", said) in (["n2"], ["n3"])
+    assert "b1: broker 11: the host lacks Kafka" in said
 
 
 def check_bad_files(cluster):
@@ -118,6 +129,7 @@ CHECKS = (
     check_question_and_locks,
     check_edit_on_a_host,
     check_unknown_host_key,
+    check_two_names_of_one_machine,
     check_bad_files,
     check_switch_outlives_the_command,
     check_disabled_service_and_reboot,
@@ -145,3 +157,27 @@ def test_two_commands_set_up_hosts_with_a_node_and_a_broker_each(hosts, new_whee
         print(f"\nThe set-up took {time.monotonic() - began:.0f} s.")
     assert cluster.operator.effort["commands"] == 2
     assert "count=3" in cluster.ask("broker list fenced=false")
+
+
+def test_a_broker_without_java_or_with_its_own_trust_store_is_noticed(hosts, new_wheel):
+    cluster = Cluster(hosts, has_brokers=True)
+    operator, host = cluster.operator, hosts["b1"]
+    software.install_kafka(host, software.find_kafka(NEWEST))
+    tasks.use_apply(cluster, new_wheel)
+    operator.type("yakt init cluster --hosts b1 --brokers b1 --release-version 4.4", after="")
+    options = f"--wheel dist/{new_wheel.file.name} -- --canary 0"
+
+    host.sudo("sed -i.good s,/java,/no-java, /opt/kafka/bin/kafka-storage.sh")
+    assert "install Java" in operator.apply(options, status=1)
+    host.sudo("mv /opt/kafka/bin/kafka-storage.sh{.good,}")
+    operator.apply(options)
+
+    operator.change_by("yakt init cluster --rotate-ca trust\nyakt apply cluster", options=options)
+    cluster.admin.run("sed -i s,/ca.pem,/own.pem, cluster/b1/server.properties")
+    assert "/etc/kafka/own.pem, which the host lacks" in operator.apply(status=1)
+    host.sudo("cp -p /etc/kafka/{ca,own}.pem")
+    operator.change_by("yakt init cluster --rotate-ca issue\nyakt apply cluster", options=options)
+    operator.type("yakt init cluster --rotate-ca finish")
+    assert "still accepts a key from the old CA" in operator.apply(options, status=5)
+    host.sudo("cp -p /etc/kafka/{ca,own}.pem; systemctl stop kafka")
+    operator.apply(options)

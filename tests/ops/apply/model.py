@@ -57,6 +57,7 @@ class Copy:
     renewal: int = 0
     release: int = 0
     log_dirs: str = "/a"
+    data: str = "/node"
     departures: tuple = ()
     ledger: Ledger = attrs.Factory(Ledger)
     rolls: dict = attrs.Factory(dict)
@@ -81,7 +82,7 @@ class Copy:
             "node.id": server.id,
             "cluster.id": f'"{CLUSTER_ID}"',
             "cluster.voters": sorted(self.nodes),
-            "log.dirs": f'"{self.log_dirs if role == BROKER else "/node"}"',
+            "log.dirs": f'"{self.log_dirs if role == BROKER else self.data}"',
             "some.edit": f'"{self.edits[role]}"',
         }
         return {
@@ -130,6 +131,12 @@ class Unit:
     dropped_authorities: set = attrs.Factory(set)
     signer: str = ""
     trusted: tuple = ()
+
+    @property
+    def open_disk(self):
+        """The disk of a running node, which keeps its files even if another is mounted over them."""
+        [path] = setup_of(NODE, self.loaded).directories
+        return self.disks.get(path) or self.unmounted[path]
 
     def load(self, server):
         self.loaded = dict(self.files)
@@ -229,7 +236,7 @@ class World:
         }
 
     def disk_id(self, node):
-        return self.unit(node).disks["/node"].meta["directory.id"]
+        return self.unit(node).open_disk.meta["directory.id"]
 
     def working_voters(self):
         """The voters of a working majority, or none."""
@@ -257,7 +264,7 @@ class World:
 
     def _bootstrap(self):
         empty = [server for server, unit in self.units.items() if server.role == NODE and not unit.has_record]
-        empty = [node for node in empty if self.is_up(node) and not self.unit(node).disks["/node"].has_data]
+        empty = [node for node in empty if self.is_up(node) and not self.unit(node).open_disk.has_data]
         if any(
             f"voters = {sorted(node.id for node in empty)}" in self.unit(node).loaded[NODE.settings] for node in empty
         ):
@@ -438,6 +445,9 @@ class _Run:
         key = NODE.key(node.id)
         if self.world.unit(node).loaded[key] != self.goal.servers[node].files[key]:
             raise NotYetError("old keys")
+
+    def try_old_key(self, broker):
+        self.world.at_step()
 
     def ensure_voter(self, node_id, *, votes):
         world = self.world

@@ -104,9 +104,9 @@ def test_only_the_wheels_of_dependencies_are_sent(tmp_path):
     main = wheel("yakt-0.10.0", "trio>=1", 'Prompt-Toolkit ; extra == "shell"', 'pytest ; extra == "test"')
     for unrelated in ("yakt-0.9.0", "pytest-8", "torch-2"):
         wheel(unrelated)
-    needed = {wheel("prompt_toolkit-3", "wcwidth"), wheel("wcwidth-1", "prompt_toolkit")}
+    needed = {wheel("trio-1"), wheel("wcwidth-1", "prompt_toolkit")}
     assert not read_wheels(main).need_no_index
-    needed.add(wheel("trio-1"))
+    needed.add(wheel("prompt_toolkit-3", "wcwidth"))
     assert (set(read_wheels(main).dependencies), read_wheels(main).need_no_index) == (needed, True)
 
 

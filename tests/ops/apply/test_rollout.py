@@ -278,3 +278,66 @@ def test_a_moved_broker_is_not_stopped_while_it_is_needed(world, directory):
 def test_another_servers_host_is_never_overwritten(world, directory):
     unit(world, 13).files[BROKER.settings] = unit(world, 12).files[BROKER.settings]
     assert "is that of broker 12" in refused(world, directory, overwrite=HOSTS)
+
+
+def test_a_node_leaves_its_log_only_if_the_directory_was_moved():
+    world, directory = World(), Copy(nodes={1: "n1"})
+    done(world, directory)
+    directory.data = "/new"
+    disks = unit(world, 1).disks
+    assert "its log is in /node" in refused(world, directory, empty_disk=HOSTS)
+    disks["/new"] = attrs.evolve(disks["/node"], inode="copy")
+    assert "its log is in /node" in refused(world, directory)
+    world.crash(world.at(1))
+    disks["/new"] = disks.pop("/node")
+    assert done(world, directory) == ["start 1"]
+
+
+def test_voters_with_hidden_directories_are_not_restarted_together(world, directory):
+    for hidden in (unit(world, 2), unit(world, 3)):
+        hidden.disks, hidden.unmounted = {}, hidden.disks
+    assert "n2: node 2: it still votes" in refused(world, directory, empty_disk=HOSTS)
+
+
+def test_a_broker_of_another_copy_stops_only_a_rotation(world, directory):
+    other = directory.clone()
+    other.brokers[14] = "b4"
+    done(world, other)
+    directory.renewal += 1
+    assert world.apply(directory) == ""
+    directory.rotate()
+    assert "broker 14 runs" in refused(world, directory)
+    world.crash(world.at(14))
+    del world.registered[14]
+    done(world, directory)
+
+
+def test_a_copy_from_before_a_rotation_is_not_told_to_stop_the_servers(world, directory):
+    old = directory.clone()
+    for _ in range(2):
+        directory.rotate()
+        done(world, directory)
+    problem = refused(world, old, overwrite=HOSTS)
+    assert ("newest copy" in problem, "Stop" in problem) == (True, False)
+
+
+def test_hosts_that_have_missed_a_whole_rotation_can_catch_up(world, directory):
+    for _ in range(4):
+        directory.rotate()
+    for server in world.units:
+        world.crash(server)
+    done(world, directory)
+
+
+def test_an_unregistered_broker_starts_on_a_new_host(world, directory):
+    world.crash(world.at(13))
+    del world.registered[13]
+    directory.move_broker(13)
+    assert done(world, directory, empty_disk=["b3x"]) == ["retire 13", "start 13"]
+
+
+def test_of_two_moved_brokers_the_stopped_one_goes_first(world, directory):
+    world.crash(world.at(13))
+    directory.move_broker(12)
+    directory.move_broker(13)
+    assert done(world, directory, empty_disk=["b2x", "b3x"]) == ["retire 13", "start 13", "retire 12", "start 12"]

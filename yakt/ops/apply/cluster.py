@@ -4,12 +4,14 @@ import socket
 import ssl
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from yakt.client.blocking_client import BlockingClient
 from yakt.client.replies import Reply, ReplyRow
 from yakt.errors import YaktError
+from yakt.kafka import apis, codec
+from yakt.kafka.messages.connections import ApiVersionsRequest
 from yakt.metadata.findings import Risk
 from yakt.metadata.reasons import ReasonCode
 from yakt.net.address import Address
@@ -18,10 +20,11 @@ from yakt.ops.apply.facts import Quorum, Registration, Voter
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.ports import NotYetError, StoppedError
 from yakt.ops.follow.quorum_rows import SILENT_MS
-from yakt.ops.setup.init import logins, pem
-from yakt.ops.setup.init.installation import NODE
+from yakt.ops.setup.init import broker_files, logins, pem
+from yakt.ops.setup.init.installation import BROKER, NODE
 from yakt.ops.setup.init.layout import NODE_PORTS
 from yakt.queries.check.health import DANGERS
+from yakt.wire.frame import encode_frame
 
 REQUEST_S = 10.0
 _UNUSED_KEYS = (ReasonCode.CERTIFICATE_NOT_REPLACED, ReasonCode.CERTIFICATE_REFUSED)
@@ -90,12 +93,26 @@ class LineCluster:
 
         rotation = self._directory.layout.rotation
         new_login = self._directory.admin / logins.NEW_ADMIN
-        old_login = self._directory.admin / logins.OLD_ADMIN
         if rotation == "trust" and new_login.exists() and self._try_login(node, new_login) is None:
             raise NotYetError("it does not trust the new CA")
-        is_finishing = rotation == "finish" and self._directory.ledger.stage != self._goal.stage
-        if is_finishing and old_login.exists() and self._try_login(node, old_login) is not None:
+        if (old_login := self._old_login()) and self._try_login(node, old_login) is not None:
             raise NotYetError("it still accepts a key from the old CA")
+
+    def try_old_key(self, broker: Server) -> None:
+        properties = broker_files.properties_in(self._goal.servers[broker].files[BROKER.settings])
+        address = Address(broker.host, broker_files.inter_broker_port(properties))
+        # A listener that serves clients without any certificate says nothing about the CAs that it trusts.
+        if (old_login := self._old_login()) and _is_served(address, old_login) and not _is_served(address, None):
+            raise StoppedError(
+                f"{broker}: it has its new files, but still accepts a key from the old CA: remove that CA from the "
+                "trust store that its settings or stored configs name, and restart it"
+            )
+
+    def _old_login(self) -> Path | None:
+        """The key that this run must lock out."""
+        login = self._directory.admin / logins.OLD_ADMIN
+        is_finishing = self._directory.layout.rotation == "finish" and self._directory.ledger.stage != self._goal.stage
+        return login if is_finishing and login.exists() else None
 
     def ensure_voter(self, node_id: int, *, votes: bool) -> None:
         with self._asking() as client:
@@ -158,6 +175,27 @@ class LineCluster:
             yield self._clients[node]
         except YaktError as exc:
             raise NotYetError(str(exc)) from None
+
+
+def _is_served(broker: Address, login: Path | None) -> bool:
+    """The request has no secret, so the broker's own certificate need not be verified."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    request = codec.encode_request(apis.API_VERSIONS, 0, 1, "yakt-apply", ApiVersionsRequest())
+    try:
+        if login is not None:
+            context.load_cert_chain(login)
+        with (
+            socket.create_connection(broker, REQUEST_S) as plain,
+            suppress(ssl.SSLError, ConnectionError),
+            context.wrap_socket(plain) as connection,
+        ):
+            connection.sendall(b"".join(encode_frame((request,))))
+            return bool(connection.recv(1))
+    except OSError as exc:
+        raise NotYetError(f"a login at {broker} could not be tried: {exc}") from None
+    return False
 
 
 def _reasons(health: Reply) -> list[tuple[str, str]]:

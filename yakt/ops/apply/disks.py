@@ -31,8 +31,8 @@ def unformatted(wanted: Setup, found: Found) -> tuple[str, ...]:
 
 
 def dropped(server: Server, wanted: Setup, found: Found) -> tuple[str, ...]:
-    """The directories that a broker uses now, but would no longer use under any name."""
-    if server.role == NODE or found.setup.id != server.id:
+    """The directories that a server uses now, but would no longer use under any name."""
+    if found.setup.id != server.id:
         return ()
     kept_inodes = {found.directories[path].inode for path in wanted.directories} - {""}
     others = (path for path in found.setup.directories if path not in wanted.directories)
@@ -65,6 +65,14 @@ def wrong_directories(goal: Goal, server: Server, found: Found) -> Iterator[str]
         elif directory.has_metadata_log and path != directories[0]:
             yield f"{path} has the metadata log, but Kafka would look in {directories[0]}: keep it first in log.dirs"
 
+    # A copy has the directory id that vouches for the voter's records and votes, but may lack the latest ones.
+    for path in dropped(server, goal.servers[server], found):
+        if server.role == NODE and found.directories[path].has_metadata_log:
+            yield (
+                f"its log is in {path}, but `data` names {directories[0]}. On one node at a time, stop the service, "
+                "move the directory with mv, change `data`, and repeat the command"
+            )
+
 
 def losses(server: Server, wanted: Setup, facts: Facts) -> Iterator[str]:
     """What a server that has had data would start without. `--empty-disk` accepts these."""
@@ -79,7 +87,7 @@ def losses(server: Server, wanted: Setup, facts: Facts) -> Iterator[str]:
         yield f"the quorum knows it with another disk than the one at {wanted.directories[0]}: mount the right disk"
 
     # A dropped directory that is gone may be unmounted, unless its data has turned up under an added path.
-    given_up = dropped(server, wanted, found)
+    given_up = dropped(server, wanted, found) if server.role == BROKER else ()
     gone = [path for path in given_up if found.directories[path].meta is None]
     turned_up = [path for path in added if found.directories[path].has_data]
     for path in given_up:

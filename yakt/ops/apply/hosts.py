@@ -21,13 +21,15 @@ from yakt.ops.apply.setups import setup_of
 from yakt.ops.apply.ssh import SSH, RootShell, ShellError
 from yakt.ops.apply.wheels import Wheels
 from yakt.ops.setup.init import broker_files, reserve
-from yakt.ops.setup.init.installation import NODE
+from yakt.ops.setup.init.installation import Role
 
 PARALLEL_MAX = 64
 ANSWER_S = 120.0
 """The limit for a login or an inspection. Only a hung disk takes longer."""
 _UPLOAD_BYTES = 1 << 20
 _LOGIN_PAUSES_S = (0.5, 1.0, 2.0, 4.0)
+_SAME_MACHINE = "ssh leads to the same machine as for "
+"""The words of scripts/session.sh for a lock that this run holds under another name."""
 _T = TypeVar("_T")
 
 
@@ -63,7 +65,11 @@ class SshHosts:
             except ShellError as exc:
                 self._unreachable[host] = " ".join(str(exc).splitlines()[-3:]).removesuffix(".")
 
-        self._in_parallel(inspect_host, by_host.keys() - self._unreachable.keys())
+        # A broker's former name may lead to the same machine, whose lock must go to the present name.
+        hosts = by_host.keys() - self._unreachable.keys()
+        present = {server.host for server in self._goal.servers}
+        self._in_parallel(inspect_host, hosts & present)
+        self._in_parallel(inspect_host, hosts - present)
         return found, dict(sorted(self._unreachable.items()))
 
     def prepare(self, switches: Sequence[Switch]) -> None:
@@ -110,18 +116,27 @@ class SshHosts:
 
     def _log_in(self, host: str) -> None:
         """A jump host drops logins beyond its MaxStartups, which is ten at once by default, so those are repeated."""
-        script = script_input.session_script(min(self._timeout_s, ANSWER_S / 2))
+        script = script_input.session_script(host, self._run_id, min(self._timeout_s, ANSWER_S / 2))
         for pause_s in (*_LOGIN_PAUSES_S, None):
             shell = self._shells[host] = RootShell(host)
             try:
                 shell.load(script, ANSWER_S)
             except ShellError as exc:
                 shell.close()
+                twin = str(exc).partition(_SAME_MACHINE)[2]
+                if twin in self._shells and self._roles_at(twin).isdisjoint(self._roles_at(host)):
+                    self._shells[host] = self._shells[twin]
+                    return
                 if pause_s is None or "_exchange_identification" not in str(exc):
                     raise
                 time.sleep(pause_s)
             else:
                 return
+
+    def _roles_at(self, host: str) -> set[Role]:
+        """The roles under this name, and under all others that share its shell. A machine can have each only once."""
+        servers = (*self._goal.servers, *self._goal.departures)
+        return {server.role for server in servers if self._shells.get(server.host) is self._shells[host]}
 
     def _inspect(self, server: Server) -> Found:
         ask = partial(self._shells[server.host].run, timeout_s=ANSWER_S)
@@ -153,8 +168,7 @@ class SshHosts:
         self._run(server, *script_input.staging_commands(self._goal, switch, self._run_id))
         if switch.needs_release and self._wheels is not None:
             self._stage_release(server, self._wheels)
-        if server.role == NODE:
-            self._run(server, script_input.for_switch(self._goal, switch), "check_node")
+        self._run(server, script_input.for_switch(self._goal, switch), script_input.check_command(self._goal, server))
 
     def _stage_release(self, node: Server, wheels: Wheels) -> None:
         release = wheels.release

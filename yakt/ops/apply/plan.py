@@ -68,6 +68,18 @@ class Plan:
         return [server for server in self.servers if server.role == BROKER]
 
     @property
+    def unlisted_broker_ids(self) -> list[int]:
+        """The registered brokers that the directory lacks."""
+        registered = {} if self.facts.quorum is None else self.facts.quorum.brokers
+        return sorted(registered.keys() - {broker.id for broker in self.goal.brokers})
+
+    @property
+    def changes_trust(self) -> bool:
+        """Whether a server gets other CAs than it has."""
+        installed = {server: self.facts.found[server].setup.authorities for server in self.switches}
+        return any(old and old != self.goal.servers[server].authorities for server, old in installed.items())
+
+    @property
     def has_work(self) -> bool:
         return bool(self.switches or self.new_voters or self.old_voter_ids or self.retirements)
 
@@ -82,7 +94,7 @@ def make_plan(goal: Goal, facts: Facts, ledger: Ledger) -> Plan:
     for server in goal.servers:
         if reason := _why_left_out(goal, server, facts):
             left_out[server] = reason
-        elif server.id in ids_with_data and _is_decommissioned(server, facts, ledger):
+        elif server.id in ids_with_data and _is_decommissioned(goal, server, facts, ledger):
             left_out[server] = (
                 f"it was unregistered. If it is decommissioned, delete {server.host}/server.properties and "
                 f"admin/broker{server.id}.*; otherwise start it by hand"
@@ -120,13 +132,14 @@ def _why_left_out(goal: Goal, server: Server, facts: Facts) -> str | None:
     return None
 
 
-def _is_decommissioned(server: Server, facts: Facts, ledger: Ledger) -> bool:
+def _is_decommissioned(goal: Goal, server: Server, facts: Facts, ledger: Ledger) -> bool:
     """Whether a broker that has had data is no longer registered. Any start would register it again."""
     if server.role == NODE or facts.quorum is None or server.id in facts.quorum.brokers:
         return False
     # A new broker copies the metadata log even if its registration is refused.
     is_still_trying = server.id in ledger.joining and facts.found[server].process != Process.STOPPED
-    return not is_still_trying
+    is_moving_here = any(old.id == server.id for old in goal.departures) and facts.found[server].setup.id != server.id
+    return not is_still_trying and not is_moving_here
 
 
 def _switch(goal: Goal, server: Server, found: Found, *, is_new_cluster: bool) -> Switch | None:

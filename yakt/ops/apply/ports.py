@@ -61,6 +61,9 @@ class Cluster(Protocol):
     def require_keys(self, node: Server) -> None:
         """The node must have loaded the directory's certificate and CAs."""
 
+    def try_old_key(self, broker: Server) -> None:
+        """At the end of a rotation, raise StoppedError if the broker still accepts a key from the old CA."""
+
     def ensure_voter(self, node_id: int, *, votes: bool) -> None:
         """`yakt quorum ensure`."""
 

@@ -1,6 +1,6 @@
 """The reasons not to carry out a plan. Pure. Each names a host, and says what to do."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from yakt.ops.apply import disks
 from yakt.ops.apply.facts import Found
@@ -28,9 +28,10 @@ def refusals(plan: Plan, ledger: Ledger) -> list[str]:
             *_unknown_files(goal, server, found, ledger),
             *_unfit_authorities(goal, server, found),
             *_missing_data(plan, server, found),
+            *_voting_without_disk(plan, server, found),
         ]
         reasons += [f"{server}: {problem}" for problem in problems]
-    return [*reasons, *_unknown_voters(plan), *_conflicts(plan), *_no_way_to_a_quorum(plan)]
+    return [*reasons, *_unknown_voters(plan), *_unknown_brokers(plan), *_conflicts(plan), *_no_way_to_a_quorum(plan)]
 
 
 def _unfit_host(goal: Goal, server: Server, found: Found) -> Iterator[str]:
@@ -78,9 +79,11 @@ def _unfit_authorities(goal: Goal, server: Server, found: Found) -> Iterator[str
     if not installed:
         return
 
-    if any(_was_replaced(goal, authority, by=installed[0]) for authority in wanted if authority not in installed):
-        yield "its new ca.pem would bring back a CA that a rotation has removed: use the newest copy of the directory"
-    elif found.is_running and not (installed[0] in wanted and wanted[0] in installed):
+    signer = installed[0]
+    returning = [authority for authority in wanted if authority not in installed or signer not in wanted]
+    if any(_was_replaced(goal, authority, wanted, by=signer) for authority in returning):
+        yield "its new ca.pem would bring back a CA that a rotation has replaced: use the newest copy of the directory"
+    elif found.is_running and not (signer in wanted and wanted[0] in installed):
         yield (
             "its ca.pem is more than one stage of a rotation behind, so servers with the old and the new files would "
             "reject each other. Stop the service of each server that is named so, and repeat the command. If those "
@@ -88,11 +91,12 @@ def _unfit_authorities(goal: Goal, server: Server, found: Found) -> Iterator[str
         )
 
 
-def _was_replaced(goal: Goal, authority: Authority, *, by: Authority) -> bool:
-    """The directory knows the order within its own rotation. Of a later one, it can only compare the dates."""
+def _was_replaced(goal: Goal, authority: Authority, wanted: Sequence[Authority], *, by: Authority) -> bool:
+    """The directory knows the order within its own rotation. Of any other, it can only compare the dates."""
     if by.digest in goal.retiring_authorities or authority.begins_at is None or by.begins_at is None:
         return False
-    return authority.digest in goal.retiring_authorities or authority.begins_at <= by.begins_at
+    is_own_rotation = by in wanted and authority.digest in goal.retiring_authorities
+    return is_own_rotation or authority.begins_at <= by.begins_at
 
 
 def _missing_data(plan: Plan, server: Server, found: Found) -> Iterator[str]:
@@ -107,6 +111,27 @@ def _missing_data(plan: Plan, server: Server, found: Found) -> Iterator[str]:
         runs_there = plan.facts.found[old].is_running and plan.facts.found[old].setup.id == server.id
         if runs_there and found.has_data and not found.is_running:
             yield f"it has data here, but still runs on {old.host}: stop it there, and then copy its data again"
+
+
+def _voting_without_disk(plan: Plan, server: Server, found: Found) -> Iterator[str]:
+    """New voters restart without a gate. That is wrong for a process that still votes with its open files."""
+    voter = None if plan.facts.quorum is None else plan.facts.quorum.voters.get(server.id)
+    still_votes = found.is_running and voter is not None and voter.is_fetching
+    if still_votes and server in plan.new_voters and server in plan.switches:
+        yield (
+            "it still votes, although its data directory is gone or hidden: put that back, or stop the service when "
+            "the quorum can spare it"
+        )
+
+
+def _unknown_brokers(plan: Plan) -> Iterator[str]:
+    quorum = plan.facts.quorum
+    if quorum is not None and plan.changes_trust and plan.goal.retiring_authorities:
+        for broker_id in filter(quorum.is_serving, plan.unlisted_broker_ids):
+            yield (
+                f"broker {broker_id} runs, but this directory lacks it, so it would miss the change of CAs: use the "
+                f"newest copy of the directory, or decommission it. `yakt broker show {broker_id}` has its host"
+            )
 
 
 def _unknown_voters(plan: Plan) -> Iterator[str]:

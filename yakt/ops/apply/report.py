@@ -65,10 +65,8 @@ def warnings(plan: Plan) -> Iterator[str]:
                 "delete the host's directory"
             )
 
-    if facts.quorum is not None:
-        unlisted = facts.quorum.brokers.keys() - {broker.id for broker in plan.goal.brokers}
-        for broker_id in sorted(unlisted):
-            yield f"broker {broker_id} is registered, but is not in the directory, so it keeps its files and its CAs"
+    for broker_id in plan.unlisted_broker_ids:
+        yield f"broker {broker_id} is registered, but is not in the directory, so it keeps its files and its CAs"
 
     releases = {node.host: release for node in plan.nodes if (release := facts.found[node].release)}
     if plan.goal.release is None and len(set(releases.values())) > 1:
@@ -78,9 +76,7 @@ def warnings(plan: Plan) -> Iterator[str]:
 
 def lockouts(plan: Plan, rotation: Rotation, logins: Sequence[Path]) -> Iterator[str]:
     """Whom this stage of a rotation can lock out. `logins` are the certificates of applications and other users."""
-    installed = {server: plan.facts.found[server].setup.authorities for server in plan.switches}
-    changes_trust = any(old and old != plan.goal.servers[server].authorities for server, old in installed.items())
-    if not changes_trust or rotation not in ("issue", "finish"):
+    if not plan.changes_trust or rotation not in ("issue", "finish"):
         return
     for login in logins:
         needed = login.with_name("ca.pem") if rotation == "issue" else f"{login} and its key"

@@ -78,6 +78,8 @@ class Rollout:
         plan = self._refreshed(plan)
         for server in (*plan.switches, *plan.new_voters):
             raise StoppedError(f"{server}: it has stopped or changed since its turn", server)
+        for broker in plan.brokers:
+            self._progress.wait("it to reject the old key", partial(self._cluster.try_old_key, broker), broker)
         self._hosts.create_reserves(plan.servers)
         if not plan.left_out:
             self._save(replace(self.ledger, stage=self._goal.stage))
@@ -241,7 +243,8 @@ class Rollout:
             else:
                 self._await_broker(broker, earlier=None)
 
-        for broker in plan.brokers:
+        # A broker that is down moves first, because stopping another may not be safe without it.
+        for broker in sorted(plan.brokers, key=lambda broker: quorum.is_serving(broker.id)):
             if broker.id in moved_ids:
                 self._move_broker(plan, broker)
 

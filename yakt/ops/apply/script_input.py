@@ -22,9 +22,9 @@ def stage_of(server: Server, run_id: str) -> Path:
     return RUN / f"stage-{run_id}" / server.role.unit
 
 
-def session_script(switch_wait_s: float) -> str:
+def session_script(host: str, run_id: str, switch_wait_s: float) -> str:
     """Load all functions into a root shell, and lock its host."""
-    variables = _variables({"RUN": RUN, "SWITCH_WAIT_S": int(switch_wait_s)})
+    variables = _variables({"RUN": RUN, "RUN_ID": run_id, "HOST": host, "SWITCH_WAIT_S": int(switch_wait_s)})
     return "\n".join([variables, *_scripts("common", "session", "inspect", "prepare"), "open_session"])
 
 
@@ -97,6 +97,17 @@ def staging_commands(goal: Goal, switch: Switch, run_id: str) -> Iterator[str]:
     inputs = [for_server(goal, server, run_id), for_switch(goal, switch)]
     script = "\n".join(["set -e", *inputs, *_scripts("common", "inspect", "switch"), '"$1"\n'])
     yield stage_file("switch", "root", script.encode())
+
+
+def check_command(goal: Goal, server: Server) -> str:
+    """The command that checks the staged files."""
+    if server.role == NODE:
+        return "check_node"
+    files = goal.servers[server].files
+    properties = broker_files.properties_in(files[BROKER.settings])
+    stores = {path.strip() for key, path in properties.items() if key.endswith("store.location")}
+    plain_paths = {path for path in stores if path.startswith("/") and "${" not in path}
+    return shlex.join(["check_broker", *sorted(path for path in plain_paths if Path(path) not in files)])
 
 
 def stage_file(name: str, owner: str, content: bytes) -> str:

@@ -14,6 +14,7 @@ from yakt.ops.apply.ports import StoppedError
 _NAME = re.compile(r"yakt-([0-9][A-Za-z0-9.+!_]*)-.+\.whl")
 _REQUIREMENT = re.compile(r"(?m)^Requires-Dist: *([A-Za-z0-9._-]+)(.*)")
 _UNUSED_EXTRA = re.compile(r"""extra *== *["'](?!(http|shell|kerberos|pkcs12)["'])""")
+_ON_EVERY_NODE = re.compile(r"""[^;]*(; *extra *== *["'](http|shell)["']\s*)?""")
 _TEXT_BYTES_MAX = 16 << 20
 
 
@@ -38,7 +39,7 @@ def read_wheels(main: Path) -> Wheels:
     release = Release(name[1], hashlib.sha256("".join(hashed).encode()).hexdigest())
 
     dependencies = _dependencies(main)
-    always_needed = {package for package, conditions in _requirements(main) if ";" not in conditions}
+    always_needed = {package for package, conditions in _requirements(main) if _ON_EVERY_NODE.fullmatch(conditions)}
     return Wheels(main, release, dependencies, need_no_index=always_needed <= set(map(_package_of, dependencies)))
 
 

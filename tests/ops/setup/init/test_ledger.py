@@ -43,6 +43,21 @@ def test_a_copy_that_has_pulled_a_rotation_from_git_cannot_bring_the_old_keys_ba
     init("--renew")
 
 
+def test_a_rotation_that_has_recorded_no_digests_is_noticed_too():
+    shutil.copytree(CLUSTER, "second")
+    rotate()
+    shutil.copy(ADMIN / "init.toml", "second/admin")
+    (ADMIN / ".authorities").unlink()
+    init("--renew")
+    assert (ADMIN / ".authorities").read_text()
+
+    shutil.rmtree(CLUSTER)
+    CLUSTER.with_name("second").rename(CLUSTER)
+    assert "copy the whole directory" in refused("--renew")
+    (ADMIN / ".authorities").touch()
+    init("--renew")
+
+
 def test_the_next_stage_waits_until_all_hosts_have_the_last():
     note_complete_run()
     said = init("--rotate-ca trust")
@@ -73,6 +88,7 @@ def test_an_edit_gets_a_step_and_stays_known_after_its_file_is_replaced():
     edit("b2/server.properties", "node.id", "num.io.threads=3\nnode.id")
     edited = (CLUSTER / "b2/server.properties").read_text()
     assert re.search("You have edited b2/server.properties.* apply cluster", init("--update"))
+    assert "You have edited b2/server.properties" in init("--add-clients mail")
     assert re.search(r"yakt-machine/node-4.cluster-id.*enable --now", init("--add-nodes n4"))
     assert ledger.load(CLUSTER).knows(edited)
 

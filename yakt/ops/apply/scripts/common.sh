@@ -29,6 +29,11 @@ process_state() {
     esac
 }
 
+use_java_of_service() {
+    JAVA_HOME=$(property Environment | tr ' ' '\n' | sed -n 's/^JAVA_HOME=//p')
+    export JAVA_HOME
+}
+
 # The RECORD of the package $2 in the venv $1.
 record_of() {
     find "$1/lib/" -maxdepth 4 -path "*/site-packages/$2-*.dist-info/RECORD" 2> /dev/null | head -n 1

@@ -12,11 +12,19 @@ open_session() {
     (umask 077 && touch "$RUN/lock" "$RUN/switch.lock") || exit
     exec 9> "$RUN/lock"
     flock -w "$SWITCH_WAIT_S" "$RUN/switch.lock" true || fail "the host is locked: another yakt apply is switching a server"
-    flock -w 5 9 || fail "the host is locked: another yakt apply is running"
+    flock -w 5 9 || explain_lock
+    printf '%s\n' "$RUN_ID" "$HOST" "$$" "$(date)" > "$RUN/holder"
 
     trap delete_stages EXIT
-    trap exit HUP PIPE TERM
+    trap exit HUP PIPE # A trap for TERM would wait for the next command, so kill could not end a forgotten shell.
     delete_stages
+}
+
+# If a laptop vanishes, sshd can keep its shell for hours.
+explain_lock() {
+    { read -r other_run && read -r other_name && read -r pid && read -r since; } < "$RUN/holder"
+    [ "$other_run" != "$RUN_ID" ] || fail "ssh leads to the same machine as for $other_name"
+    fail "the host is locked: another yakt apply has run since $since; if its connection was lost, run there: sudo kill $pid"
 }
 
 delete_stages() {

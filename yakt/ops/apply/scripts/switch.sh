@@ -99,8 +99,7 @@ restart_server() {
 format_directories() {
     [ -d "$STATE" ] || install -d -o "$UNIT" "$STATE"
     install -d -o "$UNIT" $NEW_DIRECTORIES
-    JAVA_HOME=$(property Environment | tr ' ' '\n' | sed -n 's/^JAVA_HOME=//p')
-    export JAVA_HOME
+    use_java_of_service
     format_storage
 }
 

@@ -16,7 +16,7 @@ from yakt.ops.setup.init.installation import BROKER, NODE
 from yakt.ops.setup.init.journal import AUTHORITIES, LEDGER
 from yakt.ops.setup.init.key_copies import digest
 from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, Layout, Rotation, refusal
-from yakt.ops.setup.init.logins import CA_FILE
+from yakt.ops.setup.init.logins import CA_FILE, OLD_CA
 
 DIGESTS_MAX = 100_000
 _IGNORED = (LEDGER.name, "*.roll")
@@ -113,4 +113,18 @@ def check_authorities(files: Files) -> None:
             f"{ADMIN_DIRECTORY}/{CA_FILE} is from another stage of a rotation than {AUTHORITIES}, so its keys could "
             "bring an old CA back. Git carries no keys: copy the whole directory from where the CA was rotated. If "
             f"you have changed the CAs in this copy, by hand or with YAKt 0.9.0, delete {AUTHORITIES}"
+        )
+
+
+def check_unrecorded_rotation(rotation: Rotation, files: Files) -> None:
+    """Raise ConfigError if git has brought the news of a rotation by YAKt 0.9.0, which has recorded no digests."""
+    if rotation != "finish" or AUTHORITIES in files:
+        return
+    trusted = pem.certificates(files.get(Path(ADMIN_DIRECTORY, CA_FILE), ""))
+    old = pem.certificates(files.get(Path(ADMIN_DIRECTORY, OLD_CA), ""))
+    if not old or not set(old).isdisjoint(trusted):
+        raise refusal(
+            f"the CA was rotated, but {ADMIN_DIRECTORY}/{OLD_CA} is missing or still trusted, so this copy's keys "
+            "could bring the old CA back. Git carries no keys: copy the whole directory from where the CA was "
+            f"rotated. If that was here, create the empty file {AUTHORITIES}"
         )
