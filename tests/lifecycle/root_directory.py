@@ -7,7 +7,7 @@ from tests.machines import host as machine
 from tests.machines.network import address
 
 ADMIN = "admin"
-NAMES = (ADMIN, "n1", "n2", "n3", "n4", "n5", "b1", "b2", "b3", "b4", "b5", "shop")
+NAMES = (ADMIN, "n1", "n2", "n3", "n4", "n5", *(f"b{number}" for number in range(1, 31)), "shop")
 ADDRESSES = {name: address(number) for number, name in enumerate(NAMES, 1)}
 OPERATOR_ID = 1000
 
@@ -65,6 +65,7 @@ def create_root(root, keys):
     script = f"""
         chmod -R a+rX .; chmod 755 local/bin/python3
         mkdir -p opt usr var/lib var/log/journal etc/ssl etc/systemd/system/multi-user.target.wants home/operator/.ssh
+        mkdir -m 1777 var/tmp
         mkdir root # Everybody may enter it, because the checkout and the jars can be mounted below it.
         ln -s usr/{{bin,sbin,lib,lib64}} .
         cp -a /etc/{{alternatives,ld.so.cache,login.defs,python3*,java*}} etc
