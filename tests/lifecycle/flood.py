@@ -8,7 +8,7 @@ import sys
 import time
 from pathlib import Path
 
-from confluent_kafka import Producer
+from confluent_kafka import KafkaException, Producer
 
 TOPIC = "shop.clicks"
 PARTITIONS = 3
@@ -17,7 +17,8 @@ _UNANSWERED_MAX = 12
 
 
 def flood(settings):
-    producer = Producer(settings | {"acks": "all", "message.timeout.ms": 5000, "request.timeout.ms": 3000})
+    timeouts = {"message.timeout.ms": 5000, "request.timeout.ms": 3000, "topic.metadata.refresh.interval.ms": 2000}
+    producer = Producer(settings | timeouts | {"acks": "all"})
     last_result = None
 
     def note(error, _message):
@@ -28,7 +29,11 @@ def flood(settings):
         last_result = result
 
     for partition in itertools.cycle(range(PARTITIONS)):
-        producer.produce(TOPIC, _RECORD, partition=partition, on_delivery=note)
+        try:
+            producer.produce(TOPIC, _RECORD, partition=partition, on_delivery=note)
+        except KafkaException as exc:  # librdkafka repeats a broker's refusal itself, until it refreshes its metadata.
+            note(exc.args[0], None)
+            producer.poll(0)
         while len(producer) >= _UNANSWERED_MAX:
             producer.poll(1)
         if last_result != "OK":
