@@ -66,6 +66,7 @@ def test_every_command_that_the_help_lists(tmp_path):
     yakt.run("check-config conf/node1.toml")
     yakt.run("certs new certs 1=localhost")
     yakt.run("init cluster --hosts n1 --brokers b1 --release-version 4.4")
+    yakt.run("apply cluster --skip n1,b1", status=1)
     yakt.run("completion bash")
     yakt.run("sim --seed 1 --events 200")
     yakt.run("bench image --topics 10 --brokers 4 --led 10 --rounds 1")
