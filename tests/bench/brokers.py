@@ -4,6 +4,7 @@
     python -m tests.bench.brokers --scenarios           1,000 brokers start, restart, lose a rack and the leader
     python -m tests.bench.brokers --crowds              crowds of clients at each port of YAKt's leader
 
+With --secured, each of these measures the configuration that `yakt init` writes.
 The quorums take turns in each round, and only ratios of one run mean anything. Those that wait keep running, because
 suspending them could cause an election, after which Kafka's leader would run code that is not compiled yet.
 The benchmark needs Linux and Go, and Java for Kafka. The load is the program in fleet/. Not part of the product.
@@ -32,6 +33,7 @@ import pytest
 
 from tests.bench.compare import DISTURBED
 from tests.bench.quorums import NODES, LoadError, Quorum, kafka_quorum, new_certificates, yakt_quorum
+from tests.bench.secured import secured_kafka, secured_yakt
 from tests.bench.signs import read_suspicions
 from tests.kafka.lab.compiler import WARM_SHARE
 from tests.support.releases import SOURCES, check_out
@@ -87,6 +89,8 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--before", metavar="COMMIT", help="measure this earlier release of YAKt too")
     add("--no-kafka", action="store_true", help="leave Kafka out")
     add("--tls", action="store_true", help="use TLS on all connections; with --crowds, also require logins")
+    add("--secured", action="store_true", help="use the files of `yakt init`, and give Kafka mTLS and its authorizer")
+    add("--one-address", action="store_true", help="in scenarios and crowds, all clients share one address")
     add("--cells", type=parse_cells, default=CELLS, help=f"BROKERSxWRITERS[@RATE|f] (default: {CELLS})")
     add("--seconds", type=float, default=2.0, help="of each measurement (default: 2)")
     add("--rounds", type=int, default=3, help="(default: 3)")
@@ -104,7 +108,10 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--patience", type=float, default=120.0, help="seconds for a scenario, or for a warm cell (default: 120)")
     add("--data", type=Path, default=SOURCES.parent, help="a directory on a real disk (default: beside the sources)")
     add("--json", type=Path, metavar="FILE", help="write every figure to this file")
-    return parser.parse_args(words)
+    arguments = parser.parse_args(words)
+    if arguments.secured and (arguments.tls or arguments.detect_crashes or arguments.demote):
+        parser.error("--secured has its own TLS, crash detection and demotion: leave out the options for those")
+    return arguments
 
 
 def main(words: Sequence[str] | None = None) -> int:
@@ -116,7 +123,8 @@ def main(words: Sequence[str] | None = None) -> int:
         scratch = Path(name)
         program = scratch / "fleet"
         subprocess.run(["go", "build", "-o", program, "."], cwd=Path(__file__).with_name("fleet"), check=True)
-        print(f"fdatasync of 256 bytes: {sync_ms(scratch):.3f} ms; TLS: {'yes' if arguments.tls else 'no'}")
+        security = "as from yakt init" if arguments.secured else "TLS" if arguments.tls else "none"
+        print(f"fdatasync of 256 bytes: {sync_ms(scratch):.3f} ms; security: {security}")
         measure = measure_scenarios if arguments.scenarios or arguments.crowds else measure_cells
         try:
             figures, failed = measure(program, quorums_of(arguments, scratch), arguments)
@@ -136,25 +144,28 @@ def quorums_of(arguments: argparse.Namespace, scratch: Path) -> dict[str, Start]
         return Path(tempfile.mkdtemp(dir=scratch))
 
     certificates = new_certificates(new_directory()) if arguments.tls else None
-    start_yakt = partial(yakt_quorum, for_crowds=bool(arguments.crowds))
+
+    def start_yakt(sources: Path, **settings: bool) -> AbstractContextManager[Quorum]:
+        if arguments.secured:
+            return secured_yakt(sources, new_directory())
+        return yakt_quorum(sources, new_directory(), certificates, for_crowds=bool(arguments.crowds), **settings)
+
+    def start_kafka() -> AbstractContextManager[Quorum]:
+        heap = "3g" if arguments.scenarios else "1g"  # Kafka's scripts choose 1 GB, which is little for a large cluster
+        if arguments.secured:
+            return secured_kafka(new_directory(), heap)
+        return kafka_quorum(new_directory(), certificates, heap)
+
     quorums: dict[str, Start] = {
-        "yakt": partial(
-            start_yakt,
-            SOURCES,
-            new_directory(),
-            certificates,
-            detects_crashes=arguments.detect_crashes,
-            demotes=arguments.demote,
-        )
+        "yakt": partial(start_yakt, SOURCES, detects_crashes=arguments.detect_crashes, demotes=arguments.demote)
     }
     if arguments.before:
         sources = check_out(arguments.before, new_directory())
         for tree in (sources, SOURCES):
             compileall.compile_dir(tree / "yakt", quiet=1)
-        quorums[arguments.before] = partial(start_yakt, sources, new_directory(), certificates)
+        quorums[arguments.before] = partial(start_yakt, sources)
     if not arguments.no_kafka and not arguments.crowds:
-        heap = "3g" if arguments.scenarios else "1g"  # Kafka's scripts choose 1 GB, which is little for a large cluster
-        quorums["kafka"] = partial(kafka_quorum, new_directory(), certificates, heap)
+        quorums["kafka"] = start_kafka
     return quorums
 
 
@@ -291,11 +302,11 @@ def measure_scenarios(
                     crowds=arguments.crowds or "",
                     scale=arguments.scale,
                     limit=arguments.limit,
-                    **{"only-start": arguments.only_start},
+                    **{"only-start": arguments.only_start, "one-address": arguments.one_address},
                 )
             except LoadError as exc:
                 measured[name], failed[name, "the scenarios"] = exc.measured, str(exc)
-            if name == "yakt" and arguments.demote and report_suspicions(quorum):
+            if name == "yakt" and (arguments.demote or arguments.secured) and report_suspicions(quorum):
                 failed.setdefault((name, "the scenarios"), "a healthy broker was taken for a degraded one")
             needless = [one["elections"] > (scenario == "leader is killed") for scenario, one in measured[name].items()]
             if any(needless) or (name, "the scenarios") in failed:

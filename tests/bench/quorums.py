@@ -49,11 +49,11 @@ class Quorum:
     def load(self, program: Path, **options: object) -> dict[str, dict[str, float]]:
         """Run the Go program; returns its figures by the name of each measurement. Raises LoadError."""
         options |= {
-            **self.options,
             "servers": ",".join(f"127.0.0.1:{port}" for port in self.ports),
             "pids": ",".join(str(process.pid) for process in self.processes),
             "cluster": CLUSTER_ID,
             "authority": "" if self.certificates is None else self.certificates / "ca.pem",
+            **self.options,
         }
         command = [str(program), *(f"-{name}={value}" for name, value in options.items())]
         done = subprocess.run(command, check=False, stdout=subprocess.PIPE, text=True)
@@ -78,7 +78,7 @@ def new_certificates(directory: Path) -> Path:
 
 
 @contextmanager
-def _started(
+def started(
     commands: list[list[str]], ports: Sequence[int], directory: Path, certificates: Path | None, **options: object
 ) -> Iterator[Quorum]:
     with running(commands, directory) as processes:
@@ -133,7 +133,7 @@ def yakt_quorum(
         path = directory / f"node{node}.toml"
         path.write_text(text + more, encoding="utf-8")
         commands.append(run_release(sources, "serve", str(path)))
-    with _started(commands, kafka_ports, directory, certificates, **options) as quorum:
+    with started(commands, kafka_ports, directory, certificates, **options) as quorum:
         yield quorum
 
 
@@ -145,8 +145,9 @@ def kafka_quorum(
     *,
     nodes: Sequence[int] = NODES,
     more: Mapping[str, str] | None = None,
+    release_version: Sequence[str] = AT_3_9,
 ) -> Iterator[Quorum]:
-    """Kafka's controllers, with the same features as a new cluster of YAKt. Raises ConfigError without Java."""
+    """Kafka's controllers, by default with the features of a new cluster of YAKt. Raises ConfigError without Java."""
     release, ports = find_release(KAFKA, print), free_ports(3)
     commands = []
     with running_tools(release) as tools:
@@ -167,7 +168,7 @@ def kafka_quorum(
                 data=directory / f"node{node}", release=release, log_path=directory / f"node{node}.log",
                 report=print, heap=heap, more={**properties, **(more or {})},
             )  # fmt: skip
-            controller.format(tools, CLUSTER_ID, *AT_3_9)
+            controller.format(tools, CLUSTER_ID, *release_version)
             commands.append(list(controller.command()))
-    with _started(commands, ports, directory, certificates) as quorum:
+    with started(commands, ports, directory, certificates) as quorum:
         yield quorum

@@ -12,10 +12,13 @@ import (
 
 const firstBroker, racks = 100, 3
 
+var highestLevels = map[string]int{"kraft": 1, "transaction": 2, "group": 1, "eligible.leader.replicas": 1, "share": 1, "streams": 1}
+
 // A broker has three connections, as Kafka's have: for the log, for heartbeats, and for AlterPartition.
 type broker struct {
 	id        int
 	quorum    *quorum
+	login     login
 	log       *follower
 	partition *connection
 	port      *clientPort
@@ -49,7 +52,7 @@ func (b *broker) start(fetches bool) {
 	ctx, kill := context.WithCancel(context.Background())
 	b.kill, b.leave = kill, make(chan farewell, 1)
 	if !b.resumes {
-		b.port = bindPort()
+		b.port = bindPort(b.login.source)
 	}
 	b.running.Add(1)
 	go func() {
@@ -85,7 +88,7 @@ func (b *broker) disconnect() {
 }
 
 func (b *broker) live(ctx context.Context, fetches bool) {
-	c := b.quorum.connect(int(b.log.leader.Load()))
+	c := b.quorum.connectAs(b.login, int(b.log.leader.Load()))
 	defer c.close()
 	var incarnation uuid
 	binary.BigEndian.PutUint64(incarnation[:], rand.Uint64()|1)
@@ -155,9 +158,12 @@ func (b *broker) ask(c *connection, name string, request message) (reader, bool)
 
 func (b *broker) register(c *connection, incarnation uuid) bool {
 	request := c.begin(registrationAPI).i32(b.id).text(b.quorum.clusterID).uuid(incarnation).
-		array(1).text("PLAINTEXT").text("127.0.0.1").i16(b.port.number).i16(0).noTags().
-		array(2).text("metadata.version").i16(1).i16(30).noTags().text("kraft.version").i16(0).i16(1).noTags().
-		text(fmt.Sprint("rack-", b.id%racks)).flag(false).array(1).uuid(directoryOf(b.id)).i64(b.epoch.Load()).noTags()
+		array(1).text("PLAINTEXT").text(b.login.source.String()).i16(b.port.number).i16(0).noTags().
+		array(1 + len(highestLevels)).text("metadata.version").i16(1).i16(30).noTags()
+	for feature, level := range highestLevels {
+		request = request.text(feature + ".version").i16(0).i16(level).noTags()
+	}
+	request = request.text(fmt.Sprint("rack-", b.id%racks)).flag(false).array(1).uuid(directoryOf(b.id)).i64(b.epoch.Load()).noTags()
 	r, ok := b.ask(c, "BrokerRegistration", request)
 	if ok {
 		b.epoch.Store(r.i64())
@@ -178,7 +184,9 @@ type fleet []*broker
 func newFleet(q *quorum, first, count int, at position) fleet {
 	brokers := make(fleet, count)
 	for i := range brokers {
-		brokers[i] = &broker{id: first + i, quorum: q, log: newFollower(q, first+i, at), partition: q.connect(at.leader)}
+		own := q.brokerLogin(first + i)
+		brokers[i] = &broker{id: first + i, quorum: q, login: own, log: newFollower(q, first+i, at), partition: q.connectAs(own, at.leader)}
+		brokers[i].log.connection.login = own
 		brokers[i].epoch.Store(-1)
 	}
 	return brokers

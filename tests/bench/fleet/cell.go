@@ -18,10 +18,16 @@ func cell(q *quorum, brokerCount, writers, rate int, forwarded bool, warm, durat
 		createWritersTopics(q, at, writers)
 	}
 	brokers := newFleet(q, firstBroker, brokerCount, q.describe())
-	brokers.start(true, startPatience)
+	brokers.start(true, *patience)
 	for _, b := range brokers {
-		if err := b.partition.open(time.Now().Add(heartbeatTimeout)); err != nil {
+		if err := b.partition.open(); err != nil {
 			fail("a broker's third connection: %v", err)
+		}
+	}
+	if forwarded {
+		for _, b := range brokers[:writers] {
+			user, topic := b.userAndTopic()
+			q.allow(at.leader, user, topic)
 		}
 	}
 	var writes atomic.Int64
@@ -35,7 +41,7 @@ func cell(q *quorum, brokerCount, writers, rate int, forwarded bool, warm, durat
 				brokers[number].forward(brokers[(number+1)%brokerCount], &writes, &isOver)
 				return
 			}
-			write(q.connect(at.leader), fmt.Sprint("writer-", number), rate, &writes, &isOver)
+			write(q.connectAs(q.loginOf("writer"), at.leader), fmt.Sprint("writer-", number), rate, &writes, &isOver)
 		}()
 	}
 	totals := func() (fetches, written, failed float64) {
@@ -77,6 +83,7 @@ func createWritersTopics(q *quorum, at position, writers int) {
 	if writers == 0 {
 		return
 	}
+	q.allow(at.leader, "CN=writer", "writer-")
 	helper := newFleet(q, firstBroker-1, 1, at)
 	helper.start(false, startPatience)
 	c := q.connect(at.leader)

@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -90,7 +89,7 @@ func (v *visitor) open(address string) bool {
 	socket.(*net.TCPConn).SetLinger(0) // thousands of closed connections would use up the ports
 	v.release = context.AfterFunc(v.ended, func() { socket.Close() })
 	if v.socket = socket; v.quorum.tls != nil {
-		v.socket = tls.Client(socket, v.quorum.tls)
+		v.socket = secure(socket, v.quorum.tls)
 	}
 	v.lines = bufio.NewReader(v.socket)
 	return true

@@ -12,9 +12,9 @@ const isrChangesInCycle = 4
 // channel forwards a topic's creation, two config changes and a deletion, while the other changes an ISR as often. The
 // channels wait for each other after each cycle, so that all controllers get the same mix. Any error ends the benchmark.
 func (b *broker) forward(follower *broker, writes *atomic.Int64, isOver *atomic.Bool) {
-	c := b.quorum.connect(b.partition.node)
+	c := b.quorum.connectAs(b.login, b.partition.node)
 	defer c.close()
-	user, topic := fmt.Sprint("user-", b.id), fmt.Sprint("led-by-", b.id)
+	user, topic := b.userAndTopic()
 	led := ledPartition{topic: c.createAs(user, message{}.text(topic).i32(-1).i16(-1).
 		array(1).i32(0).array(2).i32(b.id).i32(follower.id).noTags())}
 	changed := make(chan struct{})
@@ -38,6 +38,10 @@ func (b *broker) forward(follower *broker, writes *atomic.Int64, isOver *atomic.
 		<-changed
 	}
 	c.deleteAs(user, led.topic)
+}
+
+func (b *broker) userAndTopic() (string, string) {
+	return fmt.Sprint("user-", b.id), fmt.Sprint("led-by-", b.id)
 }
 
 // askAs sends a request with one item in an Envelope. It returns the response from the start of that item's result.

@@ -16,6 +16,7 @@ import (
 )
 
 var patience = flag.Duration("patience", 2*time.Minute, "how long a step of a scenario may take")
+var oneAddress = flag.Bool("one-address", false, "all brokers have the address of the other clients")
 var compilerLimit = flag.Float64("compiler-limit", 1, "measure a cell again while JVMs compile for this share of their CPU time")
 
 func main() {
@@ -37,6 +38,7 @@ func main() {
 	lines := flag.String("lines", "", "host:port of the controllers' line ports, for the crowds")
 	http := flag.String("http", "", "the same for HTTP")
 	user := flag.String("user", "", "log in with the certificate in this file plus .pem, and the key in it plus .key")
+	signer := flag.String("signer", "", "give each broker and user a certificate, signed with this key of the authority, and ACLs")
 	limit := flag.Bool("limit", false, "stop the controllers for 60 of every 100 ms")
 	flag.Parse()
 	q := &quorum{addresses: strings.Split(*servers, ","), clusterID: *cluster, hasLimit: *limit,
@@ -50,7 +52,7 @@ func main() {
 	}
 	if *authority != "" {
 		pem, _ := os.ReadFile(*authority)
-		q.tls = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
+		q.tls = &tls.Config{RootCAs: x509.NewCertPool()}
 		if !q.tls.RootCAs.AppendCertsFromPEM(pem) {
 			fail("%s has no certificate", *authority)
 		}
@@ -61,6 +63,11 @@ func main() {
 			fail("%v", err)
 		}
 		q.tls.Certificates = []tls.Certificate{certificate}
+	}
+	if *signer != "" {
+		pair := must(tls.LoadX509KeyPair(*authority, *signer))
+		q.signer = &pair
+		q.tls = q.loginOf("admin").tls
 	}
 	if *crowdNames != "" {
 		runCrowds(q, strings.Split(*crowdNames, ","), *scale)

@@ -16,10 +16,10 @@ type clientPort struct {
 	listener net.Listener
 }
 
-func bindPort() *clientPort {
+func bindPort(host net.IP) *clientPort {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err == nil {
-		err = syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})
+		err = syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte(host)})
 	}
 	if err != nil {
 		fail("bind a broker's port: %v", err)

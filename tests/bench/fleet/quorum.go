@@ -9,6 +9,8 @@ import (
 
 // The timeouts and pauses of Kafka's brokers.
 const (
+	setupTimeout      = 10 * time.Second
+	setupTimeoutMax   = 30 * time.Second
 	fetchTimeout      = 2 * time.Second
 	heartbeatTimeout  = 4500 * time.Millisecond
 	heartbeatInterval = 2 * time.Second
@@ -24,6 +26,7 @@ type quorum struct {
 	pids      []int
 	clusterID string
 	tls       *tls.Config
+	signer    *tls.Certificate // the CA; nil unless the configuration is the secured one
 	failures  failures
 	delays    atomic.Pointer[delays] // nil while nothing is measured
 
@@ -44,7 +47,11 @@ type position struct {
 	highWatermark int64
 }
 
-func (q *quorum) connect(node int) *connection { return &connection{quorum: q, node: node} }
+func (q *quorum) connect(node int) *connection { return q.connectAs(login{tls: q.tls}, node) }
+
+func (q *quorum) connectAs(who login, node int) *connection {
+	return &connection{quorum: q, node: node, login: who}
+}
 
 // describe waits for a leader that has committed a record.
 func (q *quorum) describe() position {

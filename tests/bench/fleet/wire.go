@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/tls"
 	"encoding/binary"
 	"io"
 	"net"
@@ -16,6 +15,7 @@ var (
 	apiVersionsAPI    = api{18, 3}
 	createTopicsAPI   = api{19, 7}
 	deleteTopicsAPI   = api{20, 6}
+	createAclsAPI     = api{30, 3}
 	alterConfigsAPI   = api{44, 1}
 	describeQuorumAPI = api{55, 0}
 	alterPartitionAPI = api{56, 3}
@@ -102,23 +102,40 @@ func (r *reader) tags(visit func(tag int, value reader)) {
 
 // A connection asks one controller at a time. After a failure it turns to the next one.
 type connection struct {
-	quorum  *quorum
-	node    int
-	socket  net.Conn
-	out, in []byte
+	quorum       *quorum
+	node         int
+	socket       net.Conn
+	out, in      []byte
+	login        login
+	failedSetups int // in a row
 }
 
-func (c *connection) open(deadline time.Time) error {
+// open has its own timeout, as in a broker, which doubles after each failure.
+func (c *connection) open() error {
 	if c.socket != nil {
 		return nil
 	}
-	dialer := net.Dialer{Deadline: deadline}
+	dialer := net.Dialer{Deadline: time.Now().Add(min(setupTimeout<<min(c.failedSetups, 2), setupTimeoutMax))}
+	if c.login.source != nil {
+		dialer.LocalAddr = &net.TCPAddr{IP: c.login.source}
+	}
 	socket, err := dialer.Dial("tcp", c.quorum.addresses[c.node])
-	if err == nil && c.quorum.tls != nil {
-		socket = tls.Client(socket, c.quorum.tls)
+	if err != nil {
+		return err
 	}
 	c.socket = socket
-	return err
+	if c.login.tls == nil {
+		return nil
+	}
+	secured := secure(socket, c.login.tls)
+	secured.SetDeadline(dialer.Deadline)
+	c.socket = secured
+	if err := secured.Handshake(); err != nil {
+		c.failedSetups++
+		return err
+	}
+	c.failedSetups = 0
+	return nil
 }
 
 func (c *connection) close() {
@@ -148,11 +165,10 @@ func (c *connection) exchange(request message, timeout time.Duration) (body read
 			c.close()
 		}
 	}()
-	deadline := time.Now().Add(timeout)
-	if err = c.open(deadline); err != nil {
+	if err = c.open(); err != nil {
 		return nil, err
 	}
-	c.socket.SetDeadline(deadline)
+	c.socket.SetDeadline(time.Now().Add(timeout))
 	c.out = request
 	binary.BigEndian.PutUint32(request, uint32(len(request)-4))
 	if _, err = c.socket.Write(request); err != nil {
