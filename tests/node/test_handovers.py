@@ -4,12 +4,13 @@ import pytest
 
 from tests.node.brokers import fenced, register
 from tests.node.cluster import CLUSTER_ID, Cluster
+from yakt.controller.delayed_connections import Arrival
 from yakt.controller.handovers import HandoverPlanner, unreached_voters
 from yakt.controller.registrations import FEATURES
 from yakt.image import snapshot
 from yakt.metadata.commands import RegisterKafkaBroker
 from yakt.metadata.records import BrokerEndpoint
-from yakt.metadata.request import Request
+from yakt.metadata.request import Origin, Request
 from yakt.metadata.rows import Handovers
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.raft.events import TransferRequested
@@ -259,3 +260,24 @@ def test_a_handover_waits_until_its_record_is_committed():
     cluster.run(1, until=lambda: core.log_end_offset > image.end_offset)
     assert leader.driver.loader.active.delta.handovers.get(0).silent == (1,)
     assert core.quorum.role.transfer is None
+
+
+def keep_connection_waiting(driver, host):
+    now = driver.environment.now()
+    driver.loader.delayed_connections.note_queued(Arrival(host, now), now)
+
+
+def test_a_new_leader_stays_while_all_brokers_wait_for_their_handshakes():
+    cluster = started()
+    keep_connection_waiting(cluster.nodes[2].driver, "192.0.2.1")
+    transfer(cluster, 2)
+    assert run(cluster, 2 * SESSION_S) == ([2], set())
+
+
+def test_one_waiting_connection_gets_no_other_silent_broker_fenced():
+    cluster = started()
+    driver = cluster.elect().driver
+    session = driver.loader.active.sessions.get(11, driver.loader.image.brokers.get(11).epoch)
+    session.origin = Origin(address="192.0.2.1:5000")
+    keep_connection_waiting(driver, "192.0.2.1")
+    assert run(cluster, SESSION_S + 35, BROKERS, unreachable={1}) == ([1, 2], set())

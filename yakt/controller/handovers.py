@@ -87,8 +87,9 @@ class HandoverPlanner:
                 return  # A single broker that falls silent after it has reached this leader is an ordinary crash.
             # Brokers that are cut off together have sessions that end up to a heartbeat interval apart.
             sessions.extend(awaited, sessions.contact_at)
-        # A session that a fetch has extended delays the handover. The other brokers must not be fenced meanwhile.
-        sessions.extend(awaited, sessions.fetch_at)
+        # A session that a fetch or a delayed connection has extended delays the handover. The other brokers must not be
+        # fenced meanwhile.
+        sessions.extend(awaited, max(sessions.fetch_at, sessions.postponed_until - session_s))
         if not awaited or any(sessions.left_s(one.broker_id, one.epoch, now) > 0 for one in awaited):
             return
         known, me = _current(state), settings.node_id

@@ -7,7 +7,8 @@ Time in which the leader itself did not run does not count. A leader that was st
 with a long replay has not read the heartbeats that arrived meanwhile. The leader checks sessions at least
 every `check_interval_s`. Of a longer gap between two checks, twice that interval counts, and the rest is added to every
 session. So a broker that keeps sending heartbeats is never fenced because the leader is overloaded, and a dead one is
-fenced later by as long as the leader was paused.
+fenced later by as long as the leader was paused. Nor does a session end while its heartbeat may be behind a connection
+that this node has kept waiting (`delayed_connections`).
 
 A session also ends when `yakt.controller.crashes` finds that the broker's process has ended. That is remembered for the
 length of a session, so that a heartbeat which was still queued does not unfence the dead broker.
@@ -19,13 +20,17 @@ from collections.abc import Iterable
 
 import attrs
 
+from yakt.controller.delayed_connections import DelayedConnections
 from yakt.ids import Instant
+from yakt.metadata.acls import host_of
 from yakt.metadata.request import Origin
 
 CHECK_INTERVAL_MAX_S = 1.0
 CHECK_INTERVAL_MIN_S = 0.02
 CHECKS_PER_SESSION = 8
 """Kafka's controller checks for stale brokers at the same rate."""
+POSTPONEMENT_S = 0.25
+"""A session that has a delayed connection is looked at again after one to two such periods."""
 
 
 @attrs.define
@@ -83,6 +88,9 @@ class BrokerSessions:
         self._newly_crashed: list[BrokerSession] = []
         self.crashed_session_end = -math.inf
         """The latest time, on the sessions' clock, at which the session of a crashed broker would have timed out."""
+        self.delayed_connections = DelayedConnections()
+        self.postponed_until = -math.inf
+        """When the sessions that have delayed connections end next, on the sessions' clock."""
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -114,6 +122,24 @@ class BrokerSessions:
         for session in sessions:
             session.overdue_at = min(session.overdue_at, session.ends_at)
             session.ends_at = max(session.ends_at, since + session.length_s)
+
+    def may_be_connecting(self, session: BrokerSession, due_at: float, clock: float) -> bool:
+        """Whether a request of the broker may be waiting at this node. Both times are on the sessions' clock."""
+        host = None if session.origin is None else host_of(session.origin.address)
+        return self.delayed_connections.excuses(host, due_at + self._missed_s, clock + self._missed_s)
+
+    def postpone_for_connections(self, now: Instant) -> None:
+        """Call this before sessions expire. It extends those whose heartbeats may be waiting at this node."""
+        self.check(now)
+        if self.first_end > now:
+            return
+        clock = self.clock(now)
+        for session in self._sessions.values():
+            has_ended = session.ends_at + self._missed_s <= now
+            if has_ended and self.may_be_connecting(session, min(session.ends_at, session.overdue_at), clock):
+                # All such sessions end together, so that one pass over the sessions serves them all.
+                self.postponed_until = (clock // POSTPONEMENT_S + 2) * POSTPONEMENT_S
+                self.extend([session], self.postponed_until - session.length_s)
 
     def get(self, broker_id: int, epoch: int) -> BrokerSession | None:
         """The session of this registration. A session of another epoch does not count."""

@@ -35,9 +35,22 @@ class EagerListener(trio.abc.Listener[trio.SocketStream]):
         await self._listener.aclose()
 
 
-async def is_still_there(work: budget.Work, fd: int) -> bool:
-    """Wait until the budget allows this work for a client. False if the client disconnected during a long wait."""
-    return await budget.wait(work) < budget.LATE_S or not has_hung_up(fd)
+class Admission:
+    """One client's waits for the steps of its handshake and its login. A subclass can report them."""
+
+    async def wait(self, *, is_begun: bool = False) -> float:
+        """See `budget.wait`."""
+        return await budget.wait(budget.CONNECTIONS, is_begun=is_begun)
+
+    async def is_still_there(self, fd: int) -> bool:
+        """Wait for the first step. False if the client has disconnected during a long wait."""
+        has_given_up = await self.wait() >= budget.LATE_S and has_hung_up(fd)
+        if has_given_up:
+            self.expect_another()
+        return not has_given_up
+
+    def expect_another(self) -> None:
+        """Note that the client is likely to open another connection, because it has given up, or is a broker."""
 
 
 def has_hung_up(fd: int) -> bool:

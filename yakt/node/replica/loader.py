@@ -11,6 +11,7 @@ from typing import Protocol
 
 from yakt.batch import KRaftVersion, RecordBatch
 from yakt.controller.active import ActiveController
+from yakt.controller.delayed_connections import DelayedConnections
 from yakt.controller.delta import MetadataDelta
 from yakt.errors import CodecError, ReplayError, StorageError
 from yakt.ids import Epoch, Instant, Offset, OffsetAndEpoch
@@ -54,6 +55,7 @@ class Loader:
         make_active: Callable[[MetadataImage, Epoch, Offset, Instant, int], ActiveController],
     ) -> None:
         self.image = image
+        self.delayed_connections = DelayedConnections()
         self.active: ActiveController | None = None
         self.on_applied: Callable[[], None] = lambda: None
         """Called after each batch of data."""
@@ -99,6 +101,7 @@ class Loader:
         assert self.end_offset == log_end_offset
         self._check_features()
         self.active = self._make_active(self.image, epoch, log_end_offset, now, now_ms)
+        self.active.sessions.delayed_connections = self.delayed_connections
         return self.active
 
     def deactivate(self) -> None:

@@ -1,0 +1,89 @@
+"""The new connections at the Kafka port that this node has kept waiting. A heartbeat may be behind any of them. Pure.
+
+When a thousand brokers connect together, the last TLS handshake can come after their sessions have ended. Fencing them
+would write records that all others must fetch, which makes the handshakes later still. So a broker is not judged while
+its connection may be waiting.
+
+Before the handshake, only a connection's address is known. A new leader does not know the brokers' addresses either, so
+until a broker's first heartbeat, any address may be that broker's. To keep an endless crowd of other clients from
+shielding a dead broker, a connection counts only if it was opened
+
+- before the broker was due, or
+- right after a *sign of a broker* from that address: a delayed connection has turned out to be a broker's, whose next
+  one may follow, or its client has given up, and may try again.
+"""
+
+import math
+from collections import defaultdict
+
+import attrs
+
+from yakt.ids import Instant
+
+EXCUSE_MAX_S = 30.0
+"""The longest postponement. A broker itself waits no longer for a connection."""
+GRACE_S = 2.0
+"""The time that a client gets for its next step after a delay, such as a request or another connection."""
+DELAY_MIN_S = 0.25
+"""A shorter wait is forgotten as soon as it ends."""
+
+
+@attrs.define(eq=False)
+class Arrival:
+    """A connection whose handshake or login is not over. `host` is written as in ACLs."""
+
+    host: str
+    opened_at: Instant
+    queued_at: float = math.inf
+    was_delayed: bool = False
+    counts_until: float = -math.inf
+
+
+@attrs.define
+class _Source:
+    arrivals: set[Arrival] = attrs.Factory(set)
+    sign_at: float = -math.inf
+
+
+class DelayedConnections:
+    """One for each node, because connections arrive before it becomes the active controller."""
+
+    def __init__(self) -> None:
+        self._sources: defaultdict[str | None, _Source] = defaultdict(_Source)
+        """By host. The key None has the connections of all hosts."""
+        self._swept_at = -math.inf
+
+    def note_queued(self, arrival: Arrival, now: Instant) -> None:
+        """The connection waits for this node. `note_turn` must follow, even if it is closed meanwhile."""
+        arrival.queued_at = now
+        arrival.counts_until = math.inf
+        for host in (arrival.host, None):
+            self._sources[host].arrivals.add(arrival)
+        if now - self._swept_at >= GRACE_S:
+            self._sweep(now)
+
+    def note_turn(self, arrival: Arrival, now: Instant) -> None:
+        """The wait has ended."""
+        arrival.was_delayed |= now - arrival.queued_at >= DELAY_MIN_S
+        arrival.counts_until = now + GRACE_S if arrival.was_delayed else now
+
+    def note_sign_of_broker(self, arrival: Arrival, now: Instant) -> None:
+        """The client has sent a request that only brokers send, or has given up."""
+        if arrival.was_delayed:
+            for host in (arrival.host, None):
+                self._sources[host].sign_at = now
+
+    def excuses(self, host: str | None, due_at: float, now: float) -> bool:
+        """Whether a request that was due from this host may be waiting here. None stands for an unknown host."""
+        source = self._sources.get(host)
+        if source is None or now >= due_at + EXCUSE_MAX_S:
+            return False
+        opened_by = max(due_at, source.sign_at + GRACE_S)
+        return any(arrival.opened_at <= opened_by and now < arrival.counts_until for arrival in source.arrivals)
+
+    def _sweep(self, now: Instant) -> None:
+        self._swept_at = now
+        for host, source in list(self._sources.items()):
+            source.arrivals = {arrival for arrival in source.arrivals if now < arrival.counts_until}
+            if not source.arrivals and now >= source.sign_at + GRACE_S:
+                del self._sources[host]

@@ -1,0 +1,28 @@
+"""A new connection's waits for its handshake and its login, of which the controller must know."""
+
+from collections.abc import Callable
+
+from yakt import budget
+from yakt.controller.delayed_connections import Arrival, DelayedConnections
+from yakt.ids import Instant
+from yakt.metadata.acls import host_of
+from yakt.net.accepting import Admission
+
+
+class ReportedAdmission(Admission):
+    """`address` is the client's `host:port`, and `now` is the controller's clock."""
+
+    def __init__(self, delayed: DelayedConnections, now: Callable[[], Instant], address: str) -> None:
+        self._delayed = delayed
+        self._now = now
+        self._arrival = Arrival(host_of(address), now())
+
+    async def wait(self, *, is_begun: bool = False) -> float:
+        self._delayed.note_queued(self._arrival, self._now())
+        try:
+            return await budget.wait(budget.CONNECTIONS, is_begun=is_begun)
+        finally:
+            self._delayed.note_turn(self._arrival, self._now())
+
+    def expect_another(self) -> None:
+        self._delayed.note_sign_of_broker(self._arrival, self._now())
