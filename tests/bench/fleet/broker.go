@@ -25,7 +25,8 @@ type broker struct {
 	epoch     atomic.Int64
 	isServing atomic.Bool // it was told that it is not fenced, and has not begun to stop
 
-	resumes bool // its next start continues the session of the last one
+	isReconnecting atomic.Bool // it has a session, but does not serve again yet
+	resumes        bool        // its next start continues the session of the last one
 
 	running sync.WaitGroup
 	kill    context.CancelFunc
@@ -129,6 +130,7 @@ func (b *broker) live(ctx context.Context, fetches bool) {
 			hasServed = true
 			b.port.listen()
 			b.isServing.Store(true)
+			b.isReconnecting.Store(false)
 			pause = time.Duration(rand.Int63n(int64(heartbeatInterval))) // real brokers do not start in the same instant
 		}
 		select {

@@ -48,6 +48,7 @@ func scenarios(q *quorum, brokerCount, partitions int, fencedStart, onlyStart bo
 			b.disconnect()
 			b.running.Wait()
 			b.resumes = true
+			b.isReconnecting.Store(true)
 		}
 	}
 

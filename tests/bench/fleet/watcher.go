@@ -69,7 +69,7 @@ func (w *watcher) read(count int, records reader) {
 					return
 				}
 				w.fenced[b.id], w.fencedAt[b.id] = field.i8() == 1, time.Now()
-				if w.fenced[b.id] && b.isServing.Load() && b.epoch.Load() == epoch {
+				if w.fenced[b.id] && (b.isServing.Load() || b.isReconnecting.Load()) && b.epoch.Load() == epoch {
 					w.livingFenced++
 				}
 			})
