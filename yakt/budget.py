@@ -29,7 +29,9 @@ of its time to whatever is waiting. Five mechanisms refine the rule, each agains
 
 2. **Growth** (`Work.grows`). A broker abandons a fetch after 2 s, reconnects and asks again, which adds to the overload
    that delayed it. So once the oldest task of such a kind has waited for LATE_S, the slice of the kind is doubled, and
-   it grows further with the delay, up to LATE_SLICES_MAX times its size.
+   it grows further with the delay, up to LATE_SLICES_MAX times its size. New connections get no such growth, because
+   a crowd of them can be endless. But while they turn out to be brokers', they are *favoured* with a larger slice:
+   each connected broker adds work to every pass, so the last ones would otherwise time out again and again.
 
 3. **Scaling** (`_Budget.scale`). Slices are measured on the clock. If a container's CPU limit stops the process between
    two pieces, or work that does not ask takes long, passes become long in spite of the slices. A write needs about
@@ -117,6 +119,10 @@ LATE_S = 0.25
 """A kind of work is late once its oldest task has waited for this many seconds."""
 LATE_SLICES_MAX = 6
 """The most slices that a late kind gets in one pass, if it `grows`. It gets two for each LATE_S of waiting."""
+FAVOURED_SLICES = 4
+FAVOUR_S = 2.0
+"""After a call of `favour`, a kind has FAVOURED_SLICES in each pass for this long. When 1,000 brokers connected with
+mTLS, that cut their timeouts from 685 to 21, and doubled the longest write to 0.45 s."""
 REST_MAX_S = 0.25
 """The longest rest. A piece seems to take seconds if the process is suspended in it, and that time was not work."""
 PASS_S = 0.1
@@ -168,6 +174,17 @@ def is_busy(work: Work) -> bool:
     """Whether `wait` was called for this work at least BUSY_CALLS times in this pass and the one before."""
     queue = _queue_of(work)
     return queue.recent_calls[0] >= queue.budget.passes - 1
+
+
+def favour(work: Work) -> None:
+    """Give this work a larger slice for a while; see "Growth"."""
+    _queue_of(work).favoured_until = trio.current_time() + FAVOUR_S
+
+
+def is_favoured(work: Work) -> bool:
+    """Whether this work has a larger slice now, and tasks that wait for it."""
+    queue = _queue_of(work)
+    return queue.count > 0 and trio.current_time() < queue.favoured_until
 
 
 def is_anybody_waiting() -> bool:
@@ -274,6 +291,7 @@ class _WaitQueue:
         self._slice_s = self._worked_s = 0.0
         self.rests_until = -math.inf
         """When the next slice may start. For a kind that does not rest, that is never in the future."""
+        self.favoured_until = -math.inf
         self._late_at = -math.inf
         """When the oldest waiting task becomes late."""
 
@@ -292,6 +310,8 @@ class _WaitQueue:
             self._pass, self._slice_s, self._worked_s = budget.passes, self._work.slice_s * budget.scale, 0.0
             if self._work.grows and self.count and now >= self._late_at:
                 self._slice_s *= min(2 + 2 * (now - self._late_at) / LATE_S, LATE_SLICES_MAX)
+            elif now < self.favoured_until:
+                self._slice_s *= FAVOURED_SLICES
         if self._worked_s + reserved_s >= self._slice_s:
             return False
         budget.working = self

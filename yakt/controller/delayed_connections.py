@@ -20,8 +20,10 @@ import attrs
 
 from yakt.ids import Instant
 
-EXCUSE_MAX_S = 30.0
-"""The longest postponement. A broker itself waits no longer for a connection."""
+EXCUSE_S = 30.0
+"""The longest postponement without progress. A broker itself waits no longer for a connection."""
+EXCUSE_MAX_S = 300.0
+"""The longest postponement while other overdue brokers keep getting through."""
 GRACE_S = 2.0
 """The time that a client gets for its next step after a delay, such as a request or another connection."""
 DELAY_MIN_S = 0.25
@@ -52,6 +54,8 @@ class DelayedConnections:
         self._sources: defaultdict[str | None, _Source] = defaultdict(_Source)
         """By host. The key None has the connections of all hosts."""
         self._swept_at = -math.inf
+        self.progress_at = -math.inf
+        """When a broker whose fencing was postponed has last got a heartbeat through."""
 
     def note_queued(self, arrival: Arrival, now: Instant) -> None:
         """The connection waits for this node. `note_turn` must follow, even if it is closed meanwhile."""
@@ -76,7 +80,8 @@ class DelayedConnections:
     def excuses(self, host: str | None, due_at: float, now: float) -> bool:
         """Whether a request that was due from this host may be waiting here. None stands for an unknown host."""
         source = self._sources.get(host)
-        if source is None or now >= due_at + EXCUSE_MAX_S:
+        ends_at = min(max(due_at, self.progress_at) + EXCUSE_S, due_at + EXCUSE_MAX_S)
+        if source is None or now >= ends_at:
             return False
         opened_by = max(due_at, source.sign_at + GRACE_S)
         return any(arrival.opened_at <= opened_by and now < arrival.counts_until for arrival in source.arrivals)

@@ -29,7 +29,7 @@ CHECK_INTERVAL_MAX_S = 1.0
 CHECK_INTERVAL_MIN_S = 0.02
 CHECKS_PER_SESSION = 8
 """Kafka's controller checks for stale brokers at the same rate."""
-POSTPONEMENT_S = 0.25
+POSTPONEMENT_S = 0.5
 """A session that has a delayed connection is looked at again after one to two such periods."""
 
 
@@ -89,6 +89,7 @@ class BrokerSessions:
         self.crashed_session_end = -math.inf
         """The latest time, on the sessions' clock, at which the session of a crashed broker would have timed out."""
         self.delayed_connections = DelayedConnections()
+        self._postponed: list[BrokerSession] = []
         self.postponed_until = -math.inf
         """When the sessions that have delayed connections end next, on the sessions' clock."""
 
@@ -134,12 +135,17 @@ class BrokerSessions:
         if self.first_end > now:
             return
         clock = self.clock(now)
+        if any(session.overdue_at == math.inf for session in self._postponed):
+            self.delayed_connections.progress_at = now
+        self._postponed = [session for session in self._postponed if session.overdue_at <= clock < session.ends_at]
+
         for session in self._sessions.values():
             has_ended = session.ends_at + self._missed_s <= now
             if has_ended and self.may_be_connecting(session, min(session.ends_at, session.overdue_at), clock):
                 # All such sessions end together, so that one pass over the sessions serves them all.
                 self.postponed_until = (clock // POSTPONEMENT_S + 2) * POSTPONEMENT_S
                 self.extend([session], self.postponed_until - session.length_s)
+                self._postponed.append(session)
 
     def get(self, broker_id: int, epoch: int) -> BrokerSession | None:
         """The session of this registration. A session of another epoch does not count."""

@@ -46,11 +46,14 @@ class Admission:
         """Wait for the first step. False if the client has disconnected during a long wait."""
         has_given_up = await self.wait() >= budget.LATE_S and has_hung_up(fd)
         if has_given_up:
-            self.expect_another()
+            self.note_given_up()
         return not has_given_up
 
-    def expect_another(self) -> None:
-        """Note that the client is likely to open another connection, because it has given up, or is a broker."""
+    def note_given_up(self) -> None:
+        """The client has disconnected during a long wait."""
+
+    def note_broker(self) -> None:
+        """The client has sent its first heartbeat or fetch."""
 
 
 def has_hung_up(fd: int) -> bool:

@@ -24,5 +24,11 @@ class ReportedAdmission(Admission):
         finally:
             self._delayed.note_turn(self._arrival, self._now())
 
-    def expect_another(self) -> None:
+    def note_given_up(self) -> None:
         self._delayed.note_sign_of_broker(self._arrival, self._now())
+
+    def note_broker(self) -> None:
+        self._delayed.note_sign_of_broker(self._arrival, self._now())
+        if self._arrival.was_delayed:
+            budget.favour(budget.CONNECTIONS)
+            budget.favour(budget.HEARTBEATS)  # Passes become longer, and a heartbeat that times out causes a handshake.
