@@ -95,6 +95,7 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--seconds", type=float, default=2.0, help="of each measurement (default: 2)")
     add("--rounds", type=int, default=3, help="(default: 3)")
     add("--warm", type=float, default=900.0, help="seconds within which Kafka must be warm (default: 900)")
+    add("--allow-cold", action="store_true", help="after that time, measure Kafka even if it is not warm")
     add("--detect-crashes", action="store_true", help="set detect_broker_crashes for the working tree's nodes")
     add("--demote", action="store_true", help="also demote on all signs; a sign in a scenario or crowd is a failure")
     add("--scenarios", action="store_true", help="run the scenarios instead of the cells")
@@ -188,7 +189,7 @@ def report_suspicions(quorum: Quorum) -> bool:
     return bool(found.signs)
 
 
-def warm_up(load: Callable[..., dict[str, Figures]], limit_s: float) -> None:
+def warm_up(load: Callable[..., dict[str, Figures]], limit_s: float, *, allows_cold: bool = False) -> None:
     """Repeat a mix of loads until the JVMs have nearly stopped compiling. Raises LoadError if that takes too long."""
     spent_s = 0.0
     while True:
@@ -198,6 +199,9 @@ def warm_up(load: Callable[..., dict[str, Figures]], limit_s: float) -> None:
         state = f"after {spent_s:.0f} s of load, Kafka's compiler threads use {share:.1%} of its CPU time"
         if share < WARM_SHARE:
             print(f"Kafka is warm: {state}")
+            return
+        if spent_s >= limit_s and allows_cold:
+            print(f"Kafka is NOT WARM: {state}")
             return
         if spent_s >= limit_s:
             raise LoadError(f"Kafka is not warm: {state}. Allow more time with --warm", {})
@@ -217,7 +221,7 @@ def measure_cells(
             quorums[name] = quorum = stack.enter_context(start())
             quorum.load(program, brokers=30, writers=64, duration="0.1s")
             if name == "kafka":
-                warm_up(partial(quorum.load, program), arguments.warm)
+                warm_up(partial(quorum.load, program), arguments.warm, allows_cold=arguments.allow_cold)
         for number in range(arguments.rounds):
             say(f"round {number + 1}")
             for cell, (name, quorum) in product(arguments.cells, quorums.items()):

@@ -28,7 +28,9 @@ def secured(config, certs, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_tls", [True, False])
-async def test_a_broker_keeps_its_session_while_its_connections_wait(tmp_path, nursery, mock_clock, monkeypatch, has_tls):
+async def test_a_broker_keeps_its_session_while_its_connections_wait(
+    tmp_path, nursery, mock_clock, monkeypatch, has_tls
+):
     mock_clock.rate = 1
     [config], _ = for_brokers(dev_configs(tmp_path, nodes=1, base_port=0), 1, {"broker.session.timeout.ms": "9000"})
     config = attrs.evolve(secured(config, tmp_path / "certs", monkeypatch) if has_tls else config, http=None)

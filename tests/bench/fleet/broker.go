@@ -207,7 +207,8 @@ func (brokers fleet) stop(how farewell) {
 	for _, b := range brokers {
 		b.stop(how)
 	}
-	tooLate := time.AfterFunc(*patience, func() { fail("the brokers could not stop within %v", *patience) })
+	limit := max(*patience, startPatience)
+	tooLate := time.AfterFunc(limit, func() { fail("the brokers could not stop within %v", limit) })
 	defer tooLate.Stop()
 	for _, b := range brokers {
 		b.running.Wait()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-const startPatience = 30 * time.Second
+const startPatience = 2 * time.Minute
 
 // cell measures writers, each of which waits for its answer, while brokers that have caught up fetch their records.
 // With a rate, each writer starts at most that many writes a second.
@@ -18,7 +18,7 @@ func cell(q *quorum, brokerCount, writers, rate int, forwarded bool, warm, durat
 		createWritersTopics(q, at, writers)
 	}
 	brokers := newFleet(q, firstBroker, brokerCount, q.describe())
-	brokers.start(true, *patience)
+	brokers.start(true, startPatience)
 	for _, b := range brokers {
 		if err := b.partition.open(); err != nil {
 			fail("a broker's third connection: %v", err)

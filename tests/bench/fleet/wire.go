@@ -107,7 +107,7 @@ type connection struct {
 	socket       net.Conn
 	out, in      []byte
 	login        login
-	failedSetups int // in a row
+	failedSetups [3]int // in a row, for each node
 }
 
 // open has its own timeout, as in a broker, which doubles after each failure.
@@ -115,7 +115,7 @@ func (c *connection) open() error {
 	if c.socket != nil {
 		return nil
 	}
-	dialer := net.Dialer{Deadline: time.Now().Add(min(setupTimeout<<min(c.failedSetups, 2), setupTimeoutMax))}
+	dialer := net.Dialer{Deadline: time.Now().Add(min(setupTimeout<<min(c.failedSetups[c.node], 2), setupTimeoutMax))}
 	if c.login.source != nil {
 		dialer.LocalAddr = &net.TCPAddr{IP: c.login.source}
 	}
@@ -131,10 +131,10 @@ func (c *connection) open() error {
 	secured.SetDeadline(dialer.Deadline)
 	c.socket = secured
 	if err := secured.Handshake(); err != nil {
-		c.failedSetups++
+		c.failedSetups[c.node]++
 		return err
 	}
-	c.failedSetups = 0
+	c.failedSetups[c.node] = 0
 	return nil
 }
 
