@@ -237,3 +237,20 @@ async def test_no_task_is_passed_over_again_and_again(clock, costs_ms, overtaker
         for _ in range(200):
             nursery.start_soon(ask_again_and_again)
     assert max(place - number for place, number in enumerate(served) if number > 1000) < overtakers_max
+
+
+async def test_favoured_work_gets_a_larger_share_for_a_while(clock) -> None:
+    done = []
+
+    async def share_within(seconds):
+        done.clear()
+        await trio.sleep(seconds)
+        return done.count(budget.CONNECTIONS) / done.count(budget.REQUESTS)
+
+    async with trio.open_nursery() as nursery:
+        for kind in (budget.CONNECTIONS, budget.REQUESTS) * 10:
+            nursery.start_soon(work, clock, kind, 0.001, done, kind, 10_000)
+        budget.favour(budget.CONNECTIONS)
+        assert await share_within(budget.FAVOUR_S) > 3
+        assert await share_within(1) < 1.5
+        nursery.cancel_scope.cancel()

@@ -23,8 +23,8 @@ def run(directory: Path, *words: str) -> dict:
 @pytest.mark.external
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
-def test_a_cell_is_measured_with_tls(tmp_path: Path) -> None:
-    measured = run(tmp_path, "--tls", "--cells", "5x2@10,3x1f", "--rounds", "1")
+def test_a_cell_is_measured_in_the_secured_configuration(tmp_path: Path) -> None:
+    measured = run(tmp_path, "--secured", "--cells", "5x2@10,3x1f", "--rounds", "1")
     [forwarded] = measured["3x1f"]["yakt"]
     assert forwarded["writes_per_second"] > 0
     [figures] = measured["5x2@10"]["yakt"]

@@ -4,7 +4,7 @@ import pytest
 
 from tests.controller.degraded import Fleet
 from yakt.controller.delayed_connections import Arrival, DelayedConnections
-from yakt.controller.sessions import BrokerSessions
+from yakt.controller.sessions import POSTPONEMENT_S, BrokerSessions
 from yakt.ids import Instant
 from yakt.metadata.request import Origin
 
@@ -12,7 +12,7 @@ OWN, OTHER = "192.0.2.1", "192.0.2.2"
 STEP_S = 0.125
 
 
-def fenced_at(waits, *, address=f"{OWN}:5000", are_signs=False, paused_s=0):
+def fenced_at(waits, *, address=f"{OWN}:5000", ending=None, paused_s=0):
     """When a session of 9 s ends. Each wait is a connection's host, start and end."""
     sessions = BrokerSessions(-paused_s)
     sessions.renew(1, 5, -paused_s, 9000)
@@ -26,11 +26,11 @@ def fenced_at(waits, *, address=f"{OWN}:5000", are_signs=False, paused_s=0):
                 delayed.note_queued(arrival, now)
             if now == end:
                 delayed.note_turn(arrival, now)
-            if now == end and are_signs:
-                delayed.note_sign_of_broker(arrival, now)
+            if now == end and ending:
+                getattr(delayed, ending)(arrival, now)
         sessions.postpone_for_connections(now)
         if sessions.expire(now):
-            return pytest.approx(now, abs=0.5)
+            return pytest.approx(now, abs=2 * POSTPONEMENT_S if now > 9 else 0)
     return None
 
 
@@ -45,11 +45,11 @@ def test_a_session_outlasts_the_wait_of_its_connection_for_a_limited_time(end, e
 
 
 def test_a_crowd_from_other_addresses_delays_no_fencing():
-    assert fenced_at(crowd(OTHER, 20), are_signs=True) == 9
+    assert fenced_at(crowd(OTHER, 20), ending="note_broker") == 9
 
 
 def test_connections_that_are_served_at_once_delay_no_fencing():
-    assert fenced_at(crowd(OWN, STEP_S), are_signs=True) == 9
+    assert fenced_at(crowd(OWN, STEP_S), ending="note_broker") == 9
 
 
 @pytest.mark.parametrize("address", [f"{OWN}:5000", None])
@@ -59,7 +59,7 @@ def test_an_endless_crowd_that_may_hide_the_broker_delays_its_fencing_by_one_wai
 
 @pytest.mark.parametrize("address", [f"{OWN}:5000", None])
 def test_the_next_connection_of_a_broker_counts_too(address):
-    assert fenced_at([(OWN, 1, 12), (OWN, 13, 24)], address=address, are_signs=True) == 26
+    assert fenced_at([(OWN, 1, 12), (OWN, 13, 24)], address=address, ending="note_broker") == 26
 
 
 def test_past_connections_take_no_memory():
@@ -68,7 +68,7 @@ def test_past_connections_take_no_memory():
         arrival = Arrival(f"192.0.2.{second}", second)
         delayed.note_queued(arrival, second)
         delayed.note_turn(arrival, second + 1)
-        delayed.note_sign_of_broker(arrival, second + 1)
+        delayed.note_broker(arrival, second + 1)
     assert len(delayed._sources) + len(delayed._sources[None].arrivals) < 12
 
 
@@ -80,3 +80,48 @@ def test_a_broker_whose_fetch_waits_for_its_handshake_is_stalled_only_after_the_
     assert not fleet.ever_shown
     fleet.run(8)
     assert fleet.signs == {0: ["stalled"]}
+
+
+@pytest.mark.parametrize(("wait_s", "expected"), [(1, 12), (10, 39)])
+def test_clients_that_give_up_shield_an_unknown_address_only_if_a_broker_would_give_up_too(wait_s, expected):
+    assert fenced_at(crowd(OTHER, wait_s), address=None, ending="note_given_up") == expected
+
+
+def expired_by(sessions, times):
+    for now in times:
+        sessions.postpone_for_connections(now)
+        if sessions.expire(now):
+            return now
+    return None
+
+
+@pytest.fixture
+def sessions():
+    sessions = BrokerSessions(0.0)
+    sessions.renew(1, 5, 0.0, 9000)
+    return sessions
+
+
+def test_a_session_that_a_fetch_has_extended_is_due_at_its_new_end(sessions):
+    assert expired_by(sessions, range(9)) is None
+    sessions.note_fetch(1, 8)
+    sessions.delayed_connections.note_queued(Arrival(OWN, 12), 12)
+    assert expired_by(sessions, range(9, 100)) == 47
+
+
+def test_a_pause_of_the_leader_after_the_handshake_leaves_time_for_the_heartbeat(sessions):
+    arrival = Arrival(OWN, 1)
+    sessions.delayed_connections.note_queued(arrival, 1)
+    assert expired_by(sessions, range(12)) is None
+    sessions.delayed_connections.note_turn(arrival, 11)
+    assert expired_by(sessions, range(20, 30)) == 21
+
+
+def test_the_patience_lasts_while_overdue_brokers_get_through_but_not_for_ever(sessions):
+    sessions.delayed_connections.note_queued(Arrival(OWN, 1), 1)
+    for start in range(0, 1000, 20):
+        sessions.renew(2, 6, start, 9000)
+        sessions.delayed_connections.note_queued(Arrival(OWN, start), start)
+        if ended_at := expired_by(sessions, range(start, start + 20)):
+            break
+    assert ended_at == 309

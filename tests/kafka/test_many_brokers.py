@@ -14,6 +14,7 @@ from yakt import budget
 from yakt.ids import Offset
 from yakt.kafka import apis, codec
 from yakt.kafka import fetch as translation
+from yakt.kafka.dispatch import Dispatcher, DispatcherSettings
 from yakt.kafka.messages import brokers, connections, fetch
 from yakt.metadata.answers import Answer
 from yakt.node.observers import catch_up_slots, fetches, shared_responses
@@ -336,6 +337,21 @@ async def test_a_heartbeat_is_held_longer_only_for_a_broker_that_has_waited_long
         assert await waited(patient) == pytest.approx(0.9)
     assert [await waited(patient) for _ in range(5)] == pytest.approx([0.6] * 5)
     assert await waited(await server.connect()) == pytest.approx(0.05)
+
+
+@pytest.mark.parametrize(("hangs_up", "expected"), [(False, [1, 1]), (True, [1, 0.05])])
+async def test_heartbeats_are_held_for_handshakes_unless_the_broker_hangs_up(server, monkeypatch, hangs_up, expected):
+    await register(server, 11)
+    monkeypatch.setattr(budget, "is_favoured", lambda _: True)
+    settings = DispatcherSettings(node_id=1, cluster_id=server.cluster_id, find_address=server.find_address)
+    settings.catching_up.update(range(500))
+    request = brokers.BrokerHeartbeatRequest(11, server.service.image.brokers.get(11).epoch, -1)
+    header = codec.decode_header(codec.encode_request(apis.BROKER_HEARTBEAT, 1, 1, "", request))
+    for seconds in expected:
+        dispatcher = Dispatcher(server.service, settings, "127.0.0.1:5", print)
+        dispatcher.has_given_up = lambda: hangs_up
+        await dispatcher.answer(header, request)
+        assert trio.current_time() - dispatcher.received_at == pytest.approx(seconds)
 
 
 async def test_a_snapshot_is_named_only_to_a_broker_that_has_a_place(

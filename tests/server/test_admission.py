@@ -46,6 +46,9 @@ async def test_a_broker_keeps_its_session_while_its_connections_wait(
         await released.wait()
         return trio.current_time() - began
 
+    async def reconnect():
+        broker.heartbeats = await broker.open(config.kafka.advertised)
+
     async def is_fenced_after(seconds):
         for _ in range(seconds):
             mock_clock.jump(1)
@@ -60,6 +63,8 @@ async def test_a_broker_keeps_its_session_while_its_connections_wait(
             await broker.register()
             await broker.beat()
             monkeypatch.setattr(budget, "wait", wait_until_released)
+            favoured = []
+            monkeypatch.setattr(budget, "favour", favoured.append)
 
             # The broker gives up on its first connection, and opens the second only after its session's end.
             async with trio.open_nursery() as connecting:
@@ -68,9 +73,14 @@ async def test_a_broker_keeps_its_session_while_its_connections_wait(
                 assert not await is_fenced_after(11)
                 connecting.cancel_scope.cancel()
             async with trio.open_nursery() as connecting:
-                connecting.start_soon(broker.open, config.kafka.advertised)
+                connecting.start_soon(reconnect)
                 second = await queue.receive()
                 first.set()
                 assert not await is_fenced_after(6)
                 second.set()
-            assert await is_fenced_after(6)
+
+            # Only an authorized request shows that the delayed connection is a broker's.
+            assert favoured == []
+            await broker.beat()
+            assert budget.CONNECTIONS in favoured
+            assert await is_fenced_after(12)

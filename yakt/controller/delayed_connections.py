@@ -9,8 +9,11 @@ until a broker's first heartbeat, any address may be that broker's. To keep an e
 shielding a dead broker, a connection counts only if it was opened
 
 - before the broker was due, or
-- right after a *sign of a broker* from that address: a delayed connection has turned out to be a broker's, whose next
+- while another one was expected from that address: a delayed connection has turned out to be a broker's, whose next
   one may follow, or its client has given up, and may try again.
+
+The patience ends PATIENCE_S after the broker was due, or after the last overdue broker got through, and at the latest
+after PATIENCE_MAX_S.
 """
 
 import math
@@ -20,12 +23,14 @@ import attrs
 
 from yakt.ids import Instant
 
-EXCUSE_S = 30.0
+PATIENCE_S = 30.0
 """The longest postponement without progress. A broker itself waits no longer for a connection."""
-EXCUSE_MAX_S = 300.0
+PATIENCE_MAX_S = 300.0
 """The longest postponement while other overdue brokers keep getting through."""
 GRACE_S = 2.0
 """The time that a client gets for its next step after a delay, such as a request or another connection."""
+BROKERS_WAIT_S = 8.0
+"""A broker waits at least this long for a connection, by default. Less patient clients shield no unknown address."""
 DELAY_MIN_S = 0.25
 """A shorter wait is forgotten as soon as it ends."""
 
@@ -44,7 +49,8 @@ class Arrival:
 @attrs.define
 class _Source:
     arrivals: set[Arrival] = attrs.Factory(set)
-    sign_at: float = -math.inf
+    expects_until: float = -math.inf
+    """Until when another connection of a broker is expected."""
 
 
 class DelayedConnections:
@@ -71,24 +77,31 @@ class DelayedConnections:
         arrival.was_delayed |= now - arrival.queued_at >= DELAY_MIN_S
         arrival.counts_until = now + GRACE_S if arrival.was_delayed else now
 
-    def note_sign_of_broker(self, arrival: Arrival, now: Instant) -> None:
-        """The client has sent a request that only brokers send, or has given up."""
+    def note_given_up(self, arrival: Arrival, now: Instant) -> None:
+        """The client has disconnected while it waited."""
+        if arrival.was_delayed:
+            self._sources[arrival.host].expects_until = now + GRACE_S
+        if now - arrival.queued_at >= BROKERS_WAIT_S and now < arrival.counts_until:
+            self._sources[None].expects_until = now + GRACE_S
+
+    def note_broker(self, arrival: Arrival, now: Instant) -> None:
+        """The client has turned out to be a broker."""
         if arrival.was_delayed:
             for host in (arrival.host, None):
-                self._sources[host].sign_at = now
+                self._sources[host].expects_until = now + GRACE_S
 
     def excuses(self, host: str | None, due_at: float, now: float) -> bool:
         """Whether a request that was due from this host may be waiting here. None stands for an unknown host."""
         source = self._sources.get(host)
-        ends_at = min(max(due_at, self.progress_at) + EXCUSE_S, due_at + EXCUSE_MAX_S)
+        ends_at = min(max(due_at, self.progress_at) + PATIENCE_S, due_at + PATIENCE_MAX_S)
         if source is None or now >= ends_at:
             return False
-        opened_by = max(due_at, source.sign_at + GRACE_S)
+        opened_by = max(due_at, source.expects_until)
         return any(arrival.opened_at <= opened_by and now < arrival.counts_until for arrival in source.arrivals)
 
     def _sweep(self, now: Instant) -> None:
         self._swept_at = now
         for host, source in list(self._sources.items()):
             source.arrivals = {arrival for arrival in source.arrivals if now < arrival.counts_until}
-            if not source.arrivals and now >= source.sign_at + GRACE_S:
+            if not source.arrivals and now >= source.expects_until:
                 del self._sources[host]

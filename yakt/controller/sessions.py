@@ -20,7 +20,7 @@ from collections.abc import Iterable
 
 import attrs
 
-from yakt.controller.delayed_connections import DelayedConnections
+from yakt.controller.delayed_connections import PATIENCE_S, DelayedConnections
 from yakt.ids import Instant
 from yakt.metadata.acls import host_of
 from yakt.metadata.request import Origin
@@ -52,6 +52,8 @@ class BrokerSession:
     """Who sent the last heartbeat."""
     overdue_at: float = math.inf
     """When the session would have ended, if `extend` had not postponed the fencing. A heartbeat resets it."""
+    postponed_from: float = math.inf
+    """When the session would have ended without delayed connections. A heartbeat resets it too."""
 
     @property
     def heartbeat_at(self) -> float:
@@ -89,7 +91,6 @@ class BrokerSessions:
         self.crashed_session_end = -math.inf
         """The latest time, on the sessions' clock, at which the session of a crashed broker would have timed out."""
         self.delayed_connections = DelayedConnections()
-        self._postponed: list[BrokerSession] = []
         self.postponed_until = -math.inf
         """When the sessions that have delayed connections end next, on the sessions' clock."""
 
@@ -135,17 +136,24 @@ class BrokerSessions:
         if self.first_end > now:
             return
         clock = self.clock(now)
-        if any(session.overdue_at == math.inf for session in self._postponed):
-            self.delayed_connections.progress_at = now
-        self._postponed = [session for session in self._postponed if session.overdue_at <= clock < session.ends_at]
-
         for session in self._sessions.values():
-            has_ended = session.ends_at + self._missed_s <= now
-            if has_ended and self.may_be_connecting(session, min(session.ends_at, session.overdue_at), clock):
+            if session.ends_at + self._missed_s > now:
+                continue
+            due_at = min(session.ends_at, session.postponed_from)
+
+            # A leader that comes late to a postponed session has not read the heartbeats of new connections either.
+            has_stalled = session.postponed_from < session.ends_at < clock - POSTPONEMENT_S
+            if (has_stalled and clock < due_at + PATIENCE_S) or self.may_be_connecting(session, due_at, clock):
                 # All such sessions end together, so that one pass over the sessions serves them all.
                 self.postponed_until = (clock // POSTPONEMENT_S + 2) * POSTPONEMENT_S
                 self.extend([session], self.postponed_until - session.length_s)
-                self._postponed.append(session)
+                session.postponed_from = due_at
+
+    def _note_heartbeat(self, session: BrokerSession, now: Instant) -> None:
+        if session.postponed_from < math.inf:
+            self.delayed_connections.progress_at = now
+        session.ends_at = now - self._missed_s + session.length_s
+        session.overdue_at = session.postponed_from = math.inf
 
     def get(self, broker_id: int, epoch: int) -> BrokerSession | None:
         """The session of this registration. A session of another epoch does not count."""
@@ -173,8 +181,7 @@ class BrokerSessions:
         ends_at = now - self._missed_s + length_s
         session = self._sessions.get(broker_id)
         if session is not None and session.epoch == epoch and session.length_s == length_s:
-            session.ends_at = ends_at
-            session.overdue_at = math.inf
+            self._note_heartbeat(session, now)
             return session
         self.end(broker_id)
         session = self._sessions[broker_id] = BrokerSession(broker_id, epoch, ends_at, length_s)
@@ -194,8 +201,7 @@ class BrokerSessions:
         self.check(now)
         session = self._sessions.get(broker_id)
         if session is not None and epoch in (None, session.epoch):
-            session.ends_at = now - self._missed_s + session.length_s
-            session.overdue_at = math.inf
+            self._note_heartbeat(session, now)
 
     def note_fetch(self, broker_id: int, now: Instant) -> None:
         """A fetch stands in for the first heartbeat to this leader, but only within the first session.

@@ -3,7 +3,7 @@
 import os
 import select
 import socket
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 
 import trio
 
@@ -38,9 +38,14 @@ class EagerListener(trio.abc.Listener[trio.SocketStream]):
 class Admission:
     """One client's waits for the steps of its handshake and its login. A subclass can report them."""
 
-    async def wait(self, *, is_begun: bool = False) -> float:
+    def waiting(self) -> AbstractContextManager[None]:
+        """Marks a block during which the client waits for this node."""
+        return nullcontext()
+
+    async def wait(self, work: budget.Work = budget.CONNECTIONS, *, is_begun: bool = False) -> float:
         """See `budget.wait`."""
-        return await budget.wait(budget.CONNECTIONS, is_begun=is_begun)
+        with self.waiting():
+            return await budget.wait(work, is_begun=is_begun)
 
     async def is_still_there(self, fd: int) -> bool:
         """Wait for the first step. False if the client has disconnected during a long wait."""
@@ -53,7 +58,7 @@ class Admission:
         """The client has disconnected during a long wait."""
 
     def note_broker(self) -> None:
-        """The client has sent its first heartbeat or fetch."""
+        """The client has sent its first authorized heartbeat or fetch."""
 
 
 def has_hung_up(fd: int) -> bool:

@@ -1,6 +1,7 @@
 """A new connection's waits for its handshake and its login, of which the controller must know."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from yakt import budget
 from yakt.controller.delayed_connections import Arrival, DelayedConnections
@@ -17,18 +18,19 @@ class ReportedAdmission(Admission):
         self._now = now
         self._arrival = Arrival(host_of(address), now())
 
-    async def wait(self, *, is_begun: bool = False) -> float:
+    @contextmanager
+    def waiting(self) -> Iterator[None]:
         self._delayed.note_queued(self._arrival, self._now())
         try:
-            return await budget.wait(budget.CONNECTIONS, is_begun=is_begun)
+            yield
         finally:
             self._delayed.note_turn(self._arrival, self._now())
 
     def note_given_up(self) -> None:
-        self._delayed.note_sign_of_broker(self._arrival, self._now())
+        self._delayed.note_given_up(self._arrival, self._now())
 
     def note_broker(self) -> None:
-        self._delayed.note_sign_of_broker(self._arrival, self._now())
+        self._delayed.note_broker(self._arrival, self._now())
         if self._arrival.was_delayed:
             budget.favour(budget.CONNECTIONS)
             budget.favour(budget.HEARTBEATS)  # Passes become longer, and a heartbeat that times out causes a handshake.

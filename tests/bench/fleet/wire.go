@@ -110,7 +110,7 @@ type connection struct {
 	failedSetups [3]int // in a row, for each node
 }
 
-// open has its own timeout, as in a broker, which doubles after each failure.
+// open has its own timeout, as in a broker, which doubles after each failed handshake.
 func (c *connection) open() error {
 	if c.socket != nil {
 		return nil
@@ -165,8 +165,15 @@ func (c *connection) exchange(request message, timeout time.Duration) (body read
 			c.close()
 		}
 	}()
+	isNew := c.socket == nil
 	if err = c.open(); err != nil {
 		return nil, err
+	}
+	if isBroker := c.login.source != nil; isNew && isBroker {
+		c.out = nil // that buffer has the request
+		if _, err = c.exchange(c.begin(apiVersionsAPI).text("fleet").text("1").noTags(), timeout); err != nil {
+			return nil, err
+		}
 	}
 	c.socket.SetDeadline(time.Now().Add(timeout))
 	c.out = request
