@@ -46,6 +46,8 @@ def test_the_manual_leads_out_of_full_disks_and_other_topics_keep_their_records(
 
     start_flood(cluster, case)
     eventually(lambda: sum(has_exited(hosts[host], "kafka") for host in BROKERS) >= 2, within_s=WAIT_S, pause_s=2)
+    if case.shares_volumes:
+        write_metadata_until_nodes_exit(cluster)
     exited_nodes = [host for host in BROKERS if has_exited(hosts[host], "yakt")]
     assert case.shares_volumes or not exited_nodes
 
@@ -107,6 +109,16 @@ def start_flood(cluster, case):
     if case.is_super_user:
         shop.sudo("cat > /opt/flood/shop.pem", input=cluster.admin.run("cat cluster/admin/admin.pem"))
     shop.sudo("systemctl start flood")
+
+
+def write_metadata_until_nodes_exit(cluster):
+    """A node on a full volume runs until it needs another block."""
+
+    def count_exited_after_a_write():
+        cluster.ask(f"config set client-metrics/filler metrics=m{time.time_ns():05000} timeout=2000", check=False)
+        return sum(has_exited(cluster.hosts[host], "yakt") for host in BROKERS)
+
+    eventually(count_exited_after_a_write, lambda count: count >= 2, within_s=WAIT_S, pause_s=1)
 
 
 def shorten_retention(cluster, case):
