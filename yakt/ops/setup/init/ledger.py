@@ -67,7 +67,7 @@ def store(directory: Path, ledger: Ledger) -> None:
 
 
 def server_files(layout: Layout, files: Files) -> Files:
-    """Those of the files that are installed on the servers' hosts."""
+    """The directory's files that are installed on the servers' hosts."""
     paths = [Path(node.host, path.name) for node in layout.nodes for path in NODE.files(node.id)]
     paths += [Path(broker.host, path.name) for broker in layout.brokers for path in BROKER.files(broker.id)]
     return {path: files[path] for path in paths if path in files}
