@@ -12,7 +12,7 @@ from yakt.metadata import retention
 from yakt.metadata.printable import printable
 from yakt.metadata.retention import CLEANUP_POLICY, parse_policy
 from yakt.ops.brokers.admin import Admin, Failure, Resource
-from yakt.ops.brokers.defaults import KEYS, Value, effective_values
+from yakt.ops.brokers.defaults import Value, effective_values
 from yakt.ops.brokers.model import some_partitions
 from yakt.ops.reassign.model import Entry, PartitionName, Retentions, name_of, new_brokers
 
@@ -25,6 +25,7 @@ _LIMITS = {
     retention.COMPACTION_LAG.key: ("min.compaction.lag.ms", "compact"),
 }
 """For each limit, the topic config that overrides it, and the cleanup policy under which it has an effect."""
+_BROKER_KEYS = (CLEANUP_POLICY, *(key for limit in retention.LIMITS for key in limit.keys))
 _TOPIC_KEYS = (_TOPIC_POLICY, *(topic_key for topic_key, _ in _LIMITS.values()))
 
 _Defaults = Mapping[int, Mapping[str, Value]]
@@ -42,7 +43,7 @@ async def read_retentions(admin: Admin, brokers: Iterable[int], topics: Iterable
     """Ask these live brokers. Raises ContactLost."""
     defaults = {}
     unknown = {}
-    for resource, configs in (await admin.describe_configs(map(Resource.broker, brokers), KEYS)).items():
+    for resource, configs in (await admin.describe_configs(map(Resource.broker, brokers), _BROKER_KEYS)).items():
         if isinstance(configs, Failure):
             unknown[int(resource.name)] = str(configs)
         else:

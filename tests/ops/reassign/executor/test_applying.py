@@ -119,6 +119,7 @@ async def test_an_entry_waits_and_says_why_until_its_brokers_are_ready(kafka, pa
         "the replica on broker 6 stays, but is not in sync",
     ]
     assert "broker 6 could not be checked" in run.of("warning")[0]["msg"]
+    assert "the retention of broker 6 is unknown" in run.of("warning")[1]["msg"]
     assert started_meanwhile == [(("logs", 3), False)]
     assert (run.status, kafka.settings()) == (0, {})
 

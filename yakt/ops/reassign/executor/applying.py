@@ -101,8 +101,8 @@ class Application:
         unstarted = waiting + [entry for entry, state in states if state is State.DONE and not new_brokers(entry)]
         if named := refusals.named_replicas(unstarted):
             self._report.warnings(refusals.check_directories(unstarted, await admin.describe_log_dirs(named)))
-        await self._compare_retentions(moving + waiting, seen)
         await self._check_space(moving, waiting, seen)
+        await self._compare_retentions(moving + waiting, seen)
         await self._handovers.begin(moving + waiting, seen)
         if self._throttler.ledger.rate is not None and any(map(new_brokers, moving + waiting)):
             lists = await admin.describe_configs(map(Resource.topic, (await admin.metadata()).topics), LIST_KEYS)
