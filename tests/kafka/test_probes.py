@@ -182,6 +182,8 @@ async def ask(client: Client, api: Api, version: int, entry: Any, translator: Tr
         body = msgspec.structs.replace(body, current_metadata_offset=(1 << 40) if theirs.is_caught_up else -1)
     if api is apis.FETCH:
         body = msgspec.structs.replace(body, max_wait_ms=min(body.max_wait_ms, 0))
+    if DIFFERENCES.get(entry["case"]) == FOREIGN:  # The node remembers this broker, and would refuse its later probes.
+        body = msgspec.structs.replace(body, replica_state=msgspec.structs.replace(body.replica_state, replica_id=999))
     if entry["case"] == "fetch-at-end-nowait":  # The recorded log was longer than this one.
         [topic] = body.topics
         at_end = msgspec.structs.replace(topic.partitions[0], fetch_offset=translator.image().end_offset)

@@ -19,7 +19,7 @@ def test_the_procedures_work_on_nodes_without_brokers(hosts, new_wheel):
         ("set up", tasks.set_up_by_apply, new_wheel),
         ("restart after an edit", tasks.edit_nodes),
         ("back up", tasks.back_up),
-        ("rotate the CA", certificate_tasks.rotate_ca),
+        ("renew the certificates", certificate_tasks.renew),
         ("add a node", tasks.add_node),
         ("remove a node", tasks.remove_node),
         ("replace a node's disk", tasks.replace_disk),
@@ -29,6 +29,10 @@ def test_the_procedures_work_on_nodes_without_brokers(hosts, new_wheel):
         with cluster.task(name):
             task(cluster, *arguments)
     tasks.try_backup(cluster)
+
+    # The skipped brokers lack the new CA, so a rotation must not get past its first stage.
+    cluster.operator.change_by("yakt init cluster --rotate-ca trust\nyakt apply cluster")
+    assert "not all hosts are known" in cluster.ask("init cluster --rotate-ca issue", check=False)
 
 
 def whole_life(wheel_of_0_9, new_wheel):
