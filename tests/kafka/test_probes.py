@@ -184,6 +184,8 @@ async def ask(client: Client, api: Api, version: int, entry: Any, translator: Tr
         body = msgspec.structs.replace(body, max_wait_ms=min(body.max_wait_ms, 0))
     if DIFFERENCES.get(entry["case"]) == FOREIGN:  # The node remembers this broker, and would refuse its later probes.
         body = msgspec.structs.replace(body, replica_state=msgspec.structs.replace(body.replica_state, replica_id=999))
+    if api is apis.FETCH_SNAPSHOT:  # The recorded snapshot lies beyond the end of this log, so it is foreign too.
+        body = msgspec.structs.replace(body, replica_id=998)
     if entry["case"] == "fetch-at-end-nowait":  # The recorded log was longer than this one.
         [topic] = body.topics
         at_end = msgspec.structs.replace(topic.partitions[0], fetch_offset=translator.image().end_offset)
