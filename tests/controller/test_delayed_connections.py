@@ -125,3 +125,15 @@ def test_the_patience_lasts_while_overdue_brokers_get_through_but_not_for_ever(s
         if ended_at := expired_by(sessions, range(start, start + 20)):
             break
     assert ended_at == 309
+
+
+def test_no_broker_is_stalled_while_others_get_through_late():
+    fleet = Fleet(on=())
+    fleet.fail(0, "no fetches")
+    for _ in range(20):
+        late = Arrival(OTHER, fleet.now, was_delayed=True)
+        fleet.cluster.active.sessions.delayed_connections.note_broker(late, fleet.now)
+        fleet.run(1)
+    assert not fleet.ever_shown
+    fleet.run(3)
+    assert fleet.signs == {0: ["stalled"]}

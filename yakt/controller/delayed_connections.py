@@ -99,6 +99,10 @@ class DelayedConnections:
         opened_by = max(due_at, source.expects_until)
         return any(arrival.opened_at <= opened_by and now < arrival.counts_until for arrival in source.arrivals)
 
+    def are_brokers_arriving(self, now: float) -> bool:
+        """Whether some broker has just got through after a delay, or has given up."""
+        return None in self._sources and now < self._sources[None].expects_until
+
     def _sweep(self, now: Instant) -> None:
         self._swept_at = now
         for host, source in list(self._sources.items()):

@@ -20,7 +20,7 @@ from collections.abc import Iterable
 
 import attrs
 
-from yakt.controller.delayed_connections import PATIENCE_S, DelayedConnections
+from yakt.controller.delayed_connections import PATIENCE_MAX_S, PATIENCE_S, DelayedConnections
 from yakt.ids import Instant
 from yakt.metadata.acls import host_of
 from yakt.metadata.request import Origin
@@ -129,6 +129,11 @@ class BrokerSessions:
         """Whether a request of the broker may be waiting at this node. Both times are on the sessions' clock."""
         host = None if session.origin is None else host_of(session.origin.address)
         return self.delayed_connections.excuses(host, due_at + self._missed_s, clock + self._missed_s)
+
+    def may_fetch_be_waiting(self, session: BrokerSession, due_at: float, clock: float) -> bool:
+        """Like `may_be_connecting`. But a fetch that times out goes to another node, whose queue is not known here."""
+        are_arriving = self.delayed_connections.are_brokers_arriving(clock + self._missed_s)
+        return (are_arriving and clock < due_at + PATIENCE_MAX_S) or self.may_be_connecting(session, due_at, clock)
 
     def postpone_for_connections(self, now: Instant) -> None:
         """Call this before sessions expire. It extends those whose heartbeats may be waiting at this node."""
