@@ -100,7 +100,7 @@ class DelayedConnections:
         return any(arrival.opened_at <= opened_by and now < arrival.counts_until for arrival in source.arrivals)
 
     def are_brokers_arriving(self, now: float) -> bool:
-        """Whether some broker has just got through after a delay, or has given up."""
+        """Whether a broker has just got through after a delay, or any client has given up after BROKERS_WAIT_S."""
         return None in self._sources and now < self._sources[None].expects_until
 
     def _sweep(self, now: Instant) -> None:

@@ -147,8 +147,8 @@ class BrokerSessions:
             due_at = min(session.ends_at, session.postponed_from)
 
             # A leader that comes late to a postponed session has not read the heartbeats of new connections either.
-            has_stalled = session.postponed_from < session.ends_at < clock - POSTPONEMENT_S
-            if (has_stalled and clock < due_at + PATIENCE_S) or self.may_be_connecting(session, due_at, clock):
+            was_paused = session.postponed_from < session.ends_at < clock - POSTPONEMENT_S
+            if (was_paused and clock < due_at + PATIENCE_S) or self.may_be_connecting(session, due_at, clock):
                 # All such sessions end together, so that one pass over the sessions serves them all.
                 self.postponed_until = (clock // POSTPONEMENT_S + 2) * POSTPONEMENT_S
                 self.extend([session], self.postponed_until - session.length_s)
