@@ -37,6 +37,7 @@ PARTS = {
     "distance": ("tests/bench/distance/", "tests/bench/degraded/test_distant_brokers.py"),
     "degraded": ("tests/bench/",),
     "migrations": (
+        "tests/ops/migration/",
         "tests/ops/setup/",
         *_real("check follow formatted from_kafka kraft_version migration moves same_answers shared_directory voters"),
     ),

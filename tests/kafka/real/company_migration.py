@@ -22,7 +22,7 @@ from yakt import cli
 from yakt.lab.dev import processes
 from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.own_command import yakt_command
-from yakt.ops.setup import kafka_properties
+from yakt.ops.migration import kafka_properties
 
 HOST = "localhost"
 CONTROLLERS = (1, 2, 3)

@@ -9,7 +9,7 @@ from trio.to_thread import run_sync
 from tests.kafka.real.company_migration import Company, run
 from tests.support.polling import until
 from yakt.lab.dev.releases import DEFAULT
-from yakt.ops.setup import delegation_tokens
+from yakt.ops.migration import delegation_tokens
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 

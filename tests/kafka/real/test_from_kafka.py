@@ -21,7 +21,7 @@ from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS, PREFIXED, TOPIC_TYPE
-from yakt.ops.setup import kafka_properties
+from yakt.ops.migration import kafka_properties
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 CLUSTER_ID = "2RzU5CPhSIOjfQU-PhU-1w"

@@ -36,7 +36,7 @@ from yakt.lab.dev.own_command import yakt_command
 from yakt.metadata.acls import ALLOW, LITERAL, OPERATIONS, TOPIC_TYPE
 from yakt.net.address import Address
 from yakt.ops.backup.backup_file import read_backup
-from yakt.ops.setup import kafka_properties
+from yakt.ops.migration import kafka_properties
 from yakt.server.parts import new_uuid
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]

@@ -7,8 +7,8 @@ import tomllib
 from pathlib import Path
 
 from yakt.cli import main
-from yakt.ops.setup import delegation_tokens
-from yakt.ops.setup.kafka_properties import LINE_PORT, PEER_PORT
+from yakt.ops.migration import delegation_tokens
+from yakt.ops.migration.kafka_properties import LINE_PORT, PEER_PORT
 
 PROPERTIES = Path("controller.properties")
 FIRST_ID = 3000

@@ -27,8 +27,8 @@ from yakt.metadata import records as r
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
 from yakt.metadata.scram import stored_key_of
-from yakt.ops.setup import kafka_properties
-from yakt.ops.setup.kafka_server import read_server
+from yakt.ops.migration import kafka_properties
+from yakt.ops.migration.kafka_server import read_server
 from yakt.storage import format as fmt
 
 AUTHORIZER = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import attrs
 
-from yakt.ops.setup.kafka_server import KafkaServer
+from yakt.ops.migration.kafka_server import KafkaServer
 from yakt.storage.format import LOG_DIRECTORY
 
 OVERRIDE_FILE = Path("/etc/systemd/system/yakt.service.d/kafka.conf")

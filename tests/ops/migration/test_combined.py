@@ -9,7 +9,7 @@ from tests.support.kafka_directories import UUID, broker, with_log
 from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
 from yakt.config.file import load_config
 from yakt.net.address import Address
-from yakt.ops.setup.combined import broker_file, node_id_for
+from yakt.ops.migration.combined import broker_file, node_id_for
 from yakt.storage.properties import parse, read_properties
 
 VOTERS = "controller.quorum.voters"

@@ -8,7 +8,7 @@ from tests.support.company import new_root
 from tests.support.kafka_directories import broker, with_log
 from yakt.cli import main
 from yakt.lab.dev.configs import dev_configs
-from yakt.ops.setup import kafka_properties
+from yakt.ops.migration import kafka_properties
 
 SERVER = """\
 process.roles=broker,controller

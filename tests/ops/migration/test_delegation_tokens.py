@@ -12,7 +12,7 @@ from yakt.config.file import load_config
 from yakt.config.token_key import KEY_BYTES_MAX, read_token_key
 from yakt.errors import ConfigError
 from yakt.metadata.records import DelegationTokenRecord
-from yakt.ops.setup import delegation_tokens
+from yakt.ops.migration import delegation_tokens
 from yakt.server.settings import controller_settings
 
 KEY = "delegation.token.secret.key=hunter2\n"

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from yakt.image.access import AccessRules
-from yakt.ops.setup import delegation_tokens
-from yakt.ops.setup.administrator import administrator
-from yakt.ops.setup.combined import format_voters
-from yakt.ops.setup.kafka_server import KafkaServer
-from yakt.ops.setup.node_service import OVERRIDE_FILE, NodeService
+from yakt.ops.migration import delegation_tokens
+from yakt.ops.migration.administrator import administrator
+from yakt.ops.migration.combined import format_voters
+from yakt.ops.migration.kafka_server import KafkaServer
+from yakt.ops.migration.node_service import OVERRIDE_FILE, NodeService
 from yakt.storage.format import LOG_DIRECTORY
 
 

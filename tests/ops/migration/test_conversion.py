@@ -12,7 +12,7 @@ from yakt.config.file import load_config
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.net.address import Address
-from yakt.ops.setup.kafka_properties import NUMBERS, SWITCHES
+from yakt.ops.migration.kafka_properties import NUMBERS, SWITCHES
 from yakt.server.settings import controller_settings
 
 CONTROLLER = """\

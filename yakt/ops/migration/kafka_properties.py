@@ -23,9 +23,9 @@ from yakt.net.address import Address
 from yakt.net.pem_files import pkcs12_command
 from yakt.net.principal_rules import check_rules
 from yakt.ops.garbled_properties import jaas_without_stray_secrets
-from yakt.ops.setup import delegation_tokens, kerberos_properties, property_advice
-from yakt.ops.setup.combined import node_id_for
-from yakt.ops.setup.property_advice import FOR_BROKERS, IN_A_COPY, NOTHING_TO_DO
+from yakt.ops.migration import delegation_tokens, kerberos_properties, property_advice
+from yakt.ops.migration.combined import node_id_for
+from yakt.ops.migration.property_advice import FOR_BROKERS, IN_A_COPY, NOTHING_TO_DO
 
 Setting: TypeAlias = bool | int | str | Sequence["Setting"] | Mapping[str, "Setting"]
 PEER_PORT, LINE_PORT = 7101, 7201
@@ -99,7 +99,7 @@ class Translation:
         """For each property with which a migration would fail or weaken security: why, and what to do."""
         self.warnings = list(property_advice.platform_warnings(properties))
         self.checked: set[str] = set()
-        """The keys of `left` for which `migration_checks` can tell whether the operator has acted."""
+        """The keys of `left` for which `checks.py` can tell whether the operator has acted."""
         self.protocol = "PLAINTEXT"
         self.client_auth = "none"
         """The ssl.client.auth that is in effect at the controller's listener."""

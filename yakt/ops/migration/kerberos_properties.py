@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import PurePath
 
 from yakt.config.settings import KerberosConfig
-from yakt.ops.setup.property_advice import IN_A_COPY
+from yakt.ops.migration.property_advice import IN_A_COPY
 
 RULES = "sasl.kerberos.principal.to.local.rules"
 _KRB5_CONF = "java.security.krb5.conf"

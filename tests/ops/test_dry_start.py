@@ -14,7 +14,7 @@ from yakt.cli import main
 from yakt.config.file import load_config
 from yakt.errors import YaktError
 from yakt.lab.dev.configs import dev_configs, format_config
-from yakt.ops.setup import dry_start
+from yakt.ops import dry_start
 from yakt.server import http_packages, node
 
 LOG = "__cluster_metadata-0"

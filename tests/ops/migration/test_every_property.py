@@ -11,8 +11,8 @@ import pytest
 
 from yakt.errors import ConfigError
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, HARMLESS_KEYS, STATIC_KEYS
-from yakt.ops.setup.kafka_properties import Stored, Translation
-from yakt.ops.setup.property_advice import FOR_BROKERS
+from yakt.ops.migration.kafka_properties import Stored, Translation
+from yakt.ops.migration.property_advice import FOR_BROKERS
 
 KEYS = sorted({*STATIC_KEYS, *DYNAMIC_KEYS, *HARMLESS_KEYS, "super.users", "allow.everyone.if.no.acl.found"})
 SERVER = {

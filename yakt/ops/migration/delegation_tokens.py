@@ -5,7 +5,7 @@ from pathlib import Path
 
 from yakt.config.settings import TokensConfig
 from yakt.config.token_key import read_token_key
-from yakt.ops.setup.property_advice import IN_A_COPY
+from yakt.ops.migration.property_advice import IN_A_COPY
 
 SECRET_KEY = "delegation.token.secret.key"
 _MASTER_KEY = "delegation.token.master.key"

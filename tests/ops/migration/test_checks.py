@@ -10,7 +10,7 @@ import pytest
 from tests.support.company import openssl
 from tests.support.login_servers import convert_stores, make_server_stores
 from yakt.metadata import records as r
-from yakt.ops.setup import kafka_properties
+from yakt.ops.migration import kafka_properties
 
 TLS = "listener.security.protocol.map=CTRL:SSL\nssl.endpoint.identification.algorithm=\n"
 SASL = "listener.security.protocol.map=CTRL:SASL_PLAINTEXT\n"

@@ -25,10 +25,11 @@ from yakt.metadata.rows import BROKER_CONFIG
 from yakt.net.certificates import principal_of
 from yakt.net.chain import time_problem
 from yakt.net.pem_files import CredentialsError, certificates_in
-from yakt.ops.setup import delegation_tokens, dry_start, security_checks
-from yakt.ops.setup.administrator import administrator, administrator_obstacle
-from yakt.ops.setup.combined import listener_name
-from yakt.ops.setup.kafka_server import KafkaServer
+from yakt.ops import dry_start
+from yakt.ops.migration import delegation_tokens, security_checks
+from yakt.ops.migration.administrator import administrator, administrator_obstacle
+from yakt.ops.migration.combined import listener_name
+from yakt.ops.migration.kafka_server import KafkaServer
 from yakt.server.kerberos import set_up_kerberos
 from yakt.server.settings import access_rules
 from yakt.storage.format import NO_DATA

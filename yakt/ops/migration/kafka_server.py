@@ -12,8 +12,8 @@ from yakt.logfiles.state import load_image
 from yakt.net.address import Address
 from yakt.ops.command_config.jaas_file import shown_path, system_properties
 from yakt.ops.garbled_properties import parse_without_stray_secrets
-from yakt.ops.setup.combined import directory_beside
-from yakt.ops.setup.kafka_properties import Stored, Translation
+from yakt.ops.migration.combined import directory_beside
+from yakt.ops.migration.kafka_properties import Stored, Translation
 from yakt.storage import format as fmt
 from yakt.storage import properties
 

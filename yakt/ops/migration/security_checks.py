@@ -18,9 +18,9 @@ from yakt.metadata.permissions import on_cluster
 from yakt.metadata.rows import BROKER_CONFIG, PROTOCOLS
 from yakt.metadata.scram import is_password
 from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
-from yakt.ops.setup.kafka_properties import Translation
-from yakt.ops.setup.kerberos_properties import kerberos_differences, kerberos_warnings
-from yakt.ops.setup.property_advice import IN_A_COPY
+from yakt.ops.migration.kafka_properties import Translation
+from yakt.ops.migration.kerberos_properties import kerberos_differences, kerberos_warnings
+from yakt.ops.migration.property_advice import IN_A_COPY
 from yakt.server.settings import has_broker
 
 
