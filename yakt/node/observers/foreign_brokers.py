@@ -1,25 +1,40 @@
-"""Keeps brokers of another lineage away from this cluster, and reports them. `yakt.raft.broker_lineage` has the rule.
+"""Keeps brokers of another lineage away from this cluster, and reports them.
 
-Theory of operation. Every node screens a broker's fetch before the core sees it, because even a refusal from the core
-names this cluster's epoch, and a broker never returns to a lower one. The fan-out needs no screening: it takes only
-connections whose last fetch was served.
+A broker whose metadata log is *foreign* has records that this cluster never committed, usually because the nodes run on
+empty disks or on old copies of their directories. If that broker followed this cluster, it would set aside or delete
+the partitions that the metadata lacks. This module decides neither which logs are foreign (`yakt.raft.broker_lineage`)
+nor for how long one is remembered (`yakt.raft.foreign_logs`). It applies those rules to a broker's requests.
 
-    the log fits ----> the fetch goes on, and the broker may register
-    it is foreign ---> the fetch fails after HOLD_S, in the broker's own epoch, and the broker asks another node
+**Fetches.** Every node screens a Fetch or FetchSnapshot before the core sees it, because even a refusal from the core
+names this cluster's epoch, and a broker never returns to a lower one. `_classify` is the only place that decides:
+
+    the log fits ----> the request goes on, and the broker may register
+    it is foreign ---> the request fails after HOLD_S, in the broker's own epoch, and the broker asks another node
     unknown ---------> the node confirms its high watermark as for a linearizable read, and judges again
 
-A log that was once foreign stays so, even when it comes to look like a prefix of this one (`yakt.raft.foreign_logs`).
+The fan-out needs no screening: it takes only connections whose last fetch was served.
+
+**Registrations** do not say where the broker's log ends, so they are judged by the broker's fetches (`_Sighting`). A
+foreign broker must not register: it would be given partitions, and its registration would end the memory of its log.
+
+A node knows three things about a broker, each for a different time:
+
+- Its fetches are *accepted*, for as long as their connection is open and they pass. Then it may register.
+- It was *refused*, for REPORT_S after its last foreign fetch. Then HEALTH names it, and it may not register.
+- Its log is *remembered*, on disk and at all nodes, until the broker registers again. A refused broker stays at its
+  offset while this log grows and is trimmed, so its log would otherwise come to look like a prefix of this one.
 """
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
+from enum import Enum, auto
 
 import attrs
 import trio
 
 from yakt.errors import RefusedError
-from yakt.ids import Epoch, Instant, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import Instant, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.logger import logger
 from yakt.metadata import errors
 from yakt.metadata.reasons import Reason, ReasonCode
@@ -42,6 +57,26 @@ REPORT_S = 60.0
 BROKERS_MAX = 5000
 """The most logs that are remembered. The oldest is forgotten first."""
 NAMED_MAX = 20
+
+
+class _Case(Enum):
+    """What a broker's Fetch or FetchSnapshot shows. The first three cases pass."""
+
+    LOG_FITS = auto()  # The broker has a log of this cluster now, whatever it had before.
+    SNAPSHOT_FITS = auto()  # The broker asks for a snapshot of this cluster, which says nothing about its own log.
+    INVALID = auto()  # The request has another cluster id, or an end that no log can have. The core refuses it.
+    FOREIGN = auto()
+    STILL_REFUSED = auto()  # A refused broker asks for a snapshot. Only a Fetch can show that its log has changed.
+    UNKNOWN = auto()  # The broker is ahead of this node, which may merely lag behind the quorum.
+
+
+class _Sighting(Enum):
+    """What the recent fetches with one broker id have shown."""
+
+    UNSEEN = auto()
+    ACCEPTED = auto()
+    REFUSED = auto()
+    BOTH = auto()  # Two processes have the id, such as a healthy broker and the leftover of an earlier cluster.
 
 
 @attrs.frozen
@@ -68,13 +103,15 @@ class ForeignBrokers:
         self.keeper = ForeignLogKeeper(driver, file, in_thread, BROKERS_MAX)
         self._driver = driver
         self._confirm = confirm
-        self._refusals: dict[ReplicaKey, _Refusal] = {}
-        self._unknown: dict[ReplicaKey, OffsetAndEpoch] = {}
-        """The logs that wait for the next confirmation."""
         self._accepted: dict[int, Counter[ReplicaKey]] = {}
         """By broker id, the open connections whose last fetch has passed."""
+        self._refusals: dict[ReplicaKey, _Refusal] = {}
+        """The last refusal of each broker's disk, the oldest first. `_is_refused` says whether it still counts."""
+        self._unknown: dict[ReplicaKey, OffsetAndEpoch] = {}
+        """The logs that wait for the next confirmation."""
         self._needs_confirmation = trio.Event()
         self._waiting = trio.lowlevel.ParkingLot()
+        """The fetches that have not passed, and the registrations that wait for a first fetch."""
         self._log_limiter = LogLimiter()
 
     # --- Fetches
@@ -86,6 +123,9 @@ class ForeignBrokers:
         """
         if self._passes(replica, request, first_end):
             return True
+
+        # A confirmation or a new leader may show that an unknown log fits. A refused broker only waits, because it
+        # would repeat a failed request without a pause.
         with trio.move_on_after(HOLD_S):
             while True:
                 await self._waiting.park()
@@ -94,61 +134,59 @@ class ForeignBrokers:
         return False
 
     def _passes(self, replica: ReplicaKey, request: Request, first_end: OffsetAndEpoch | None) -> bool:
+        """Note what the request shows, and return whether it may go on now."""
         end = log_end_of(request)
-        is_fetch = isinstance(request, FetchRequest)
-        if request.cluster_id not in (None, self._driver.core.quorum.cluster_id):
-            return True  # The core's refusal names no epoch.
-        if not is_fetch and self._is_refused(replica):
-            return False
-        if end.offset < 0 or not 0 <= end.epoch <= request.epoch:
-            return True  # No log ends there, and the core refuses the request.
-
-        if self._is_remembered(replica, end, first_end):
-            verdict = Verdict.FOREIGN
-        else:
-            verdict = self._judge(replica, end, is_confirmed=self._knows_all_commits(request.epoch))
-
-        match verdict:
-            case Verdict.FOREIGN:
-                self._note_foreign(replica, end)
-            case Verdict.UNKNOWN if len(self._unknown) < BROKERS_MAX:
-                self._unknown[replica] = end
-                self._needs_confirmation.set()
-            case Verdict.FITS if is_fetch:
+        match self._classify(replica, request, end, first_end):
+            case _Case.LOG_FITS:
                 self._refusals.pop(replica, None)
                 self.keeper.current().on_fitting_fetch(replica)
-        return verdict is Verdict.FITS
+                return True
+            case _Case.SNAPSHOT_FITS | _Case.INVALID:
+                return True
+            case _Case.FOREIGN:
+                self._note_foreign(replica, end)
+                return False
+            case _Case.STILL_REFUSED:
+                return False
+            case _Case.UNKNOWN:
+                self._ask_for_confirmation(replica, end)
+                return False
 
-    def _is_remembered(self, replica: ReplicaKey, end: OffsetAndEpoch, first_end: OffsetAndEpoch | None) -> bool:
-        logs = self.keeper.current()
-        if not logs.recognizes(replica, end):
-            return False
-        has_fetched_its_way_there = first_end is not None and not logs.recognizes(replica, first_end)
-        return not has_fetched_its_way_there and broker_lineage.applies(self._driver.core.quorum)
-
-    def _knows_all_commits(self, brokers_epoch: Epoch) -> bool:
-        """Even a deposed leader knows all that a broker can have received, unless the broker is in a later epoch."""
+    def _classify(
+        self, replica: ReplicaKey, request: Request, end: OffsetAndEpoch, first_end: OffsetAndEpoch | None
+    ) -> _Case:
+        """Decide about a request whose log ends at `end`. This runs for each fetch that the fan-out does not serve."""
         core = self._driver.core
-        return core.leader_high_watermark is not None and brokers_epoch <= core.epoch
+        is_fetch = isinstance(request, FetchRequest)
+
+        # Some requests say nothing about a log. The core's refusal of another cluster id names no epoch.
+        if request.cluster_id not in (None, core.quorum.cluster_id):
+            return _Case.INVALID
+        if not is_fetch and self._is_refused(replica):
+            return _Case.STILL_REFUSED
+        if end.offset < 0 or not 0 <= end.epoch <= request.epoch:
+            return _Case.INVALID
+
+        # The memory comes first, because a remembered log may look like a prefix by now. But an emptied broker that
+        # fetches this log anew passes the end of its former log, on a connection that began somewhere else.
+        remembered = self.keeper.current()
+        if remembered.recognizes(replica, end):
+            has_fetched_its_way_there = first_end is not None and not remembered.recognizes(replica, first_end)
+            if not has_fetched_its_way_there and broker_lineage.applies(core.quorum):
+                return _Case.FOREIGN
+
+        # Even a deposed leader knows all that a broker can have received, unless the broker is in a later epoch.
+        knows_all_commits = core.leader_high_watermark is not None and request.epoch <= core.epoch
+        verdict = self._judge(replica, end, is_confirmed=knows_all_commits)
+        if verdict is Verdict.FITS:
+            return _Case.LOG_FITS if is_fetch else _Case.SNAPSHOT_FITS
+        return _Case.FOREIGN if verdict is Verdict.FOREIGN else _Case.UNKNOWN
 
     def _judge(self, replica: ReplicaKey, end: OffsetAndEpoch, *, is_confirmed: bool) -> Verdict:
+        """Compare a broker's log with this node's, without the memory. See `broker_lineage.judge`."""
         quorum = self._driver.core.quorum
         is_registered = self._driver.loader.image.brokers.get(replica.id) is not None
         return broker_lineage.judge(quorum, end, is_confirmed=is_confirmed, is_registered=is_registered)
-
-    def _note_foreign(self, replica: ReplicaKey, end: OffsetAndEpoch) -> None:
-        now = self._driver.environment.now()
-        high_watermark = self._driver.high_watermark
-        self.keeper.current().on_refused(replica, end, high_watermark)
-
-        self._refusals.pop(replica, None)  # The latest refusal comes last.
-        self._refusals[replica] = _Refusal(now, high_watermark)
-        if len(self._refusals) > BROKERS_MAX:
-            del self._refusals[next(iter(self._refusals))]
-
-        if self._log_limiter.admit(str(replica.id % LOG_KEYS), now, replica.id) is not None:
-            reason = describe_foreign([replica.id])
-            logger.warning(reason.text, code=reason.code.value, broker_log_end=end.offset, broker_log_epoch=end.epoch)
 
     def note_accepted(self, before: ReplicaKey | None, after: ReplicaKey | None) -> None:
         """The broker whose fetches pass on one connection has changed. None stands for no broker."""
@@ -156,61 +194,30 @@ class ForeignBrokers:
             self._accepted[before.id] -= Counter([before])
             if not self._accepted[before.id]:
                 del self._accepted[before.id]
+
         if after is not None:
             self._accepted.setdefault(after.id, Counter())[after] += 1
-            self.wake()
+            self.wake()  # The broker's registration may be waiting for this fetch.
 
     def wake(self) -> None:
         """Let the waiting requests check again."""
         self._waiting.unpark_all()
 
-    # --- Registrations
-
-    async def check_registration(self, broker_id: int, directories: Collection[Uuid], *, will_fetch: bool) -> None:
-        """See `ControllerService.check_broker_lineage`."""
-        # A restarted broker knows a leader's id from its disk, so its registration can overtake its first fetch.
-        with trio.move_on_after(FIRST_FETCH_WAIT_S):
-            while will_fetch and self._awaits_fetch(broker_id):
-                await self._waiting.park()
-
-        # A leftover may have the id of a healthy broker. Their directories then tell the two apart.
-        for replica in self._refused_with_id(broker_id):
-            if broker_id not in self._accepted or replica.directory_id in directories:
-                raise errors.invalid_registration(describe_foreign([broker_id]).text)
-
-        # No fetch has come in time. A registration would cancel what an earlier fetch has shown, however long ago.
-        if will_fetch and self._awaits_fetch(broker_id) and self.keeper.current().suspects(broker_id):
-            raise errors.invalid_registration(describe_foreign([broker_id]).text)
-
-    def _awaits_fetch(self, broker_id: int) -> bool:
-        if broker_id in self._accepted or self._refused_with_id(broker_id):
-            return False
-        core = self._driver.core
-        return core.is_leader and broker_lineage.applies(core.quorum)
-
-    def _refused_with_id(self, broker_id: int) -> list[ReplicaKey]:
-        return [replica for replica in self._refusals if replica.id == broker_id and self._is_refused(replica)]
-
-    def _is_refused(self, replica: ReplicaKey) -> bool:
-        """Whether the broker has recently shown a foreign log, and has neither been served nor registered since."""
-        refusal = self._refusals.get(replica)
-        if refusal is None or self._driver.environment.now() - refusal.at >= REPORT_S:
-            return False
-        registered_at = self.keeper.registered_at(replica.id)
-        has_registered_since = registered_at is not None and registered_at >= refusal.high_watermark
-        return not has_registered_since and replica not in self._accepted.get(replica.id, ())
-
-    def refused_ids(self) -> list[int]:
-        """The brokers that this node refuses now, ascending."""
-        return sorted({replica.id for replica in self._refusals if self._is_refused(replica)})
-
     # --- Confirmations
+
+    def _ask_for_confirmation(self, replica: ReplicaKey, end: OffsetAndEpoch) -> None:
+        # A log that finds no room here stays unknown, so its fetch fails, and the broker asks again.
+        if len(self._unknown) < BROKERS_MAX:
+            self._unknown[replica] = end
+            self._needs_confirmation.set()
 
     async def keep_confirming(self) -> None:
         """Judge the logs that are ahead of this node's. On long links, that takes longer than a fetch may wait."""
         while True:
             await self._needs_confirmation.wait()
             self._needs_confirmation = trio.Event()
+
+            # A confirmation covers only what was committed before it began. A broker that arrives later may have more.
             asked = self._unknown
             self._unknown = {}
 
@@ -220,6 +227,82 @@ class ForeignBrokers:
                     if self._judge(replica, end, is_confirmed=True) is Verdict.FOREIGN:
                         self._note_foreign(replica, end)
                 self.wake()
+
+    # --- Refusals
+
+    def _note_foreign(self, replica: ReplicaKey, end: OffsetAndEpoch) -> None:
+        """Remember the log, count the broker as refused from now on, and log that."""
+        now = self._driver.environment.now()
+        high_watermark = self._driver.high_watermark
+        self.keeper.current().on_refused(replica, end, high_watermark)
+
+        # The latest refusal comes last, so that a full table forgets the broker that has been silent longest.
+        self._refusals.pop(replica, None)
+        self._refusals[replica] = _Refusal(now, high_watermark)
+        if len(self._refusals) > BROKERS_MAX:
+            del self._refusals[next(iter(self._refusals))]
+
+        # A refused broker asks again several times a second.
+        if self._log_limiter.admit(str(replica.id % LOG_KEYS), now, replica.id) is not None:
+            reason = describe_foreign([replica.id])
+            logger.warning(reason.text, code=reason.code.value, broker_log_end=end.offset, broker_log_epoch=end.epoch)
+
+    def _is_refused(self, replica: ReplicaKey) -> bool:
+        """Whether the broker has recently shown a foreign log, and has neither been served nor registered since."""
+        refusal = self._refusals.get(replica)
+        if refusal is None or self._driver.environment.now() - refusal.at >= REPORT_S:
+            return False
+
+        # An emptied broker may fetch from the leader only. The other nodes learn of it from its registration.
+        registered_at = self.keeper.registered_at(replica.id)
+        has_registered_since = registered_at is not None and registered_at >= refusal.high_watermark
+        is_accepted = replica in self._accepted.get(replica.id, ())
+        return not has_registered_since and not is_accepted
+
+    def _refused_with_id(self, broker_id: int) -> list[ReplicaKey]:
+        return [replica for replica in self._refusals if replica.id == broker_id and self._is_refused(replica)]
+
+    def refused_ids(self) -> list[int]:
+        """The brokers that this node refuses now, ascending."""
+        return sorted({replica.id for replica in self._refusals if self._is_refused(replica)})
+
+    # --- Registrations
+
+    async def check_registration(self, broker_id: int, directories: Collection[Uuid], *, will_fetch: bool) -> None:
+        """See `ControllerService.check_broker_lineage`."""
+        # A restarted broker knows a leader's id from its disk, so its registration can overtake its first fetch.
+        with trio.move_on_after(FIRST_FETCH_WAIT_S):
+            while will_fetch and self._sighting(broker_id) is _Sighting.UNSEEN and self._expects_fetches():
+                await self._waiting.park()
+
+        if not self._may_register(broker_id, directories, will_fetch=will_fetch):
+            raise errors.invalid_registration(describe_foreign([broker_id]).text)
+
+    def _may_register(self, broker_id: int, directories: Collection[Uuid], *, will_fetch: bool) -> bool:
+        match self._sighting(broker_id):
+            case _Sighting.ACCEPTED:
+                return True
+            case _Sighting.REFUSED:
+                return False
+            case _Sighting.BOTH:
+                # The directories in the registration tell which of the two processes has sent it.
+                return all(replica.directory_id not in directories for replica in self._refused_with_id(broker_id))
+            case _Sighting.UNSEEN:
+                # A registration would cancel what an earlier fetch has shown, however long ago. So a broker with a
+                # remembered log must fetch first. Any other is not kept out merely because its fetch is late.
+                is_fetch_late = will_fetch and self._expects_fetches()
+                return not (is_fetch_late and self.keeper.current().suspects(broker_id))
+
+    def _sighting(self, broker_id: int) -> _Sighting:
+        is_accepted = broker_id in self._accepted
+        if self._refused_with_id(broker_id):
+            return _Sighting.BOTH if is_accepted else _Sighting.REFUSED
+        return _Sighting.ACCEPTED if is_accepted else _Sighting.UNSEEN
+
+    def _expects_fetches(self) -> bool:
+        """Whether every broker fetches from this node sooner or later, and its log could then be found foreign."""
+        core = self._driver.core
+        return core.is_leader and broker_lineage.applies(core.quorum)
 
 
 def log_end_of(request: Request) -> OffsetAndEpoch:
