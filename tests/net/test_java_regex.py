@@ -20,7 +20,7 @@ def test_quoted_text_works_in_conditions_and_for_certificates():
 
 @pytest.mark.parametrize(
     "pattern",
-    [r"\Ga", r"\X", "(?<=a+)b", "a{99999999999}", r"\x{110000}", "[a", "a)", "(" * 999],
+    [r"\Ga", r"\X", "(?<=a+)b", "a{99999999999}", r"\x{110000}", r"\N{KEYCAP DIGIT ONE}", "[a", "a)", "(" * 999],
     ids=lambda pattern: pattern[:12],
 )
 def test_a_pattern_that_python_cannot_read_either_is_refused(pattern):

@@ -124,9 +124,10 @@ def _read_character(reader: Reader) -> str:
         return _CONTROLS[found[1]]
     if found := reader.take(r"\\N\{([^}]*)\}"):
         try:
-            return unicodedata.lookup(found[1].strip())
-        except KeyError:
+            [character] = unicodedata.lookup(found[1].strip())
+        except (KeyError, ValueError):  # Unlike Java, Python also knows the names of sequences.
             raise NoTranslationError(f"{found[0][:80]} is not known") from None
+        return character
     return reader.expect(r"\\[^0-9A-Za-z]|[^\\]", "an escape or a class is incomplete or unknown")[0][-1]
 
 
