@@ -21,6 +21,7 @@ from yakt.kafka.sasl import PLAIN
 from yakt.metadata.certificates import Validity
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
+from yakt.net.certificates import explain_decoding_error
 from yakt.net.chain import period_of
 from yakt.net.connect_errors import connect_error
 from yakt.wire.frame import FrameDecoder, encode_frame
@@ -173,14 +174,21 @@ class Connection:
         self._socket.close()
 
     def certificate_validity(self) -> Validity | None:
-        """The period of the server's certificate, or of its CA if that ends earlier. None without TLS."""
+        """The period of the server's certificate, or of its CA if that ends earlier. None without TLS.
+
+        Raises KafkaRefusalError if a certificate cannot be decoded. The connection stays usable.
+        """
         if not isinstance(self._stream, trio.SSLStream):
             return None
         # Python has no public method for the chain before 3.13, and Trio forwards none.
         chain = self._stream._ssl_object._sslobj.get_verified_chain()  # type: ignore[attr-defined]
         periods = []
         for depth, certificate in enumerate(chain or ()):
-            begins_at, expires_at = period_of(certificate.get_info())
+            try:
+                begins_at, expires_at = period_of(certificate.get_info())
+            except (ValueError, OSError) as exc:
+                unknown = f"it is unknown when the certificate of {self.address} or of one of its CAs expires"
+                raise KafkaRefusalError(f"{unknown}, because {explain_decoding_error(exc)}") from None
             periods.append(Validity(int(begins_at), int(expires_at), is_authority=depth > 0))
         return min(periods, key=lambda period: period.expires_at, default=None)
 

@@ -220,6 +220,14 @@ def is_from_other_ca(explanation: str) -> bool:
     return explanation.endswith((_OTHER_CA, _SELF_SIGNED))
 
 
+def explain_decoding_error(exc: Exception) -> str:
+    """Why Python cannot read a certificate that OpenSSL has verified, and what to do."""
+    return (
+        f"Python cannot decode a certificate ({exc}): issue it again with only ASCII in its alternative names and "
+        "URLs, in which other characters must be percent-encoded"
+    )
+
+
 def explain_tls_error(exc: OSError) -> str:
     """Why a connection with TLS failed, in one line."""
     if isinstance(exc, ssl.SSLCertVerificationError):

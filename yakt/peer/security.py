@@ -4,6 +4,7 @@ PROTOCOL.md specifies it under "TLS". While `is_optional`, a node accepts and op
 the nodes of a running cluster can be changed one after the other.
 """
 
+import ssl
 from collections.abc import Mapping
 
 import attrs
@@ -12,7 +13,7 @@ import trio
 from yakt.errors import RemoteProtocolError
 from yakt.ids import NodeId
 from yakt.net.address import Address
-from yakt.net.certificates import CertificateTrouble, name_problem, subject_of
+from yakt.net.certificates import CertificateTrouble, explain_decoding_error, name_problem, subject_of
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream, comes_with_tls, shake_hands
 from yakt.peer.messages import Identity
@@ -56,7 +57,11 @@ class PeerSecurity:
         """
         if not isinstance(stream, TlsStream):
             return
-        certificate = stream.socket.certificate
+        try:
+            certificate = stream.socket.certificate
+        except (ValueError, ssl.SSLError) as exc:
+            refusal = f"its certificate is refused, because {explain_decoding_error(exc)}"
+            raise RemoteProtocolError(CertificateTrouble(refusal)) from None
         assert certificate is not None
         hosts = self.hosts_of(node, *addresses)
         problem = name_problem(certificate, self.cluster_id, node, hosts, self.credentials.dns_names)
