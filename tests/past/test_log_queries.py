@@ -1,8 +1,6 @@
 """HISTORY, BLAME, DIFF, queries with `at=`, FETCH and WATCH from the kept log, without delaying the node."""
 
-import gc
-import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import aclosing
 
 import attrs
@@ -13,6 +11,7 @@ import trio.testing
 from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster
 from tests.past.pauses import pause_after_each_piece
+from tests.support.passes import longest_pass, time_by_calls
 from yakt.errors import RefusedError
 from yakt.line import grammar
 from yakt.metadata.answers import Answer, Row
@@ -421,35 +420,7 @@ async def test_a_state_after_the_start_of_a_trimmed_log_is_not_made_from_an_olde
 # --- in nobody's way --------------------------------------------------------------------------------------------------
 
 
-@pytest.fixture
-def no_collector() -> Iterator[None]:
-    """Keep the garbage collector from scanning what earlier tests left, which takes up to 80 ms."""
-    gc.collect()
-    gc.disable()
-    yield
-    gc.enable()
-
-
-@attrs.define
-class Gaps:
-    """The longest time for which other tasks held the thread, in seconds of CPU time, so that a busy machine does not
-    matter."""
-
-    longest: float = 0.0
-    turns: int = 0
-
-    async def measure(self) -> None:
-        at = time.thread_time()
-        while True:
-            await trio.lowlevel.checkpoint()
-            now = time.thread_time()
-            self.longest = max(self.longest, now - at)
-            self.turns += 1
-            at = now
-
-
 @pytest.mark.slow
-@pytest.mark.usefixtures("no_collector")
 async def test_diff_over_a_large_log_does_not_delay_commits(client: Living, nursery: trio.Nursery) -> None:
     """The log is replayed while clients write, and other tasks run every few milliseconds."""
     node = client.node
@@ -463,26 +434,23 @@ async def test_diff_over_a_large_log_does_not_delay_commits(client: Living, nurs
     client.node.driver.loader.image.recent_changes.begin_at(client.service.applied_end_offset)
     end = client.service.applied_end_offset
     assert end > 30_000
-    trio.lowlevel.current_clock().rate = 1  # the budget goes by this clock
-    gaps, commits = Gaps(), 0
+    commits = 0
     found: list[Answer] = []
 
     async def compare() -> None:
         found.append(await answer(client, f"DIFF {start} {end - 1} timeout=600000"))
 
-    async with trio.open_nursery() as reading:
-        reading.start_soon(compare)
-        await trio.lowlevel.checkpoint()
-        reading.start_soon(gaps.measure)
-        while not found:
-            await answer(client, "CONFIG SET client-metrics/beside metrics=1")
-            commits += 1
-            await trio.lowlevel.checkpoint()
-        reading.cancel_scope.cancel()
+    with time_by_calls(trio.lowlevel.current_clock()):
+        async with longest_pass() as passes, trio.open_nursery() as reading:
+            reading.start_soon(compare)
+            while not found:
+                await answer(client, "CONFIG SET client-metrics/beside metrics=1")
+                commits += 1
+                await trio.lowlevel.checkpoint()
     assert found[0].pairs["count"] == 1000
     assert "next" in found[0].pairs
     assert commits > 30
-    assert gaps.longest < 0.05, f"{gaps.longest * 1000:.0f} ms in one go, {gaps.turns} turns"
+    assert 0 < passes.seconds < 0.05
 
 
 async def test_queries_of_past_states_run_one_after_the_other(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:

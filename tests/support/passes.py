@@ -1,6 +1,7 @@
 """Measures the passes of the event loop on Trio's clock: a voter's fetch waits for as long as one takes."""
 
-from contextlib import asynccontextmanager
+import sys
+from contextlib import asynccontextmanager, contextmanager
 
 import trio
 
@@ -31,6 +32,29 @@ async def longest_pass():
         await trio.lowlevel.checkpoint()
     finally:
         trio.lowlevel.remove_instrument(passes)
+
+
+@contextmanager
+def time_by_calls(clock, seconds_a_call=0.5e-6):
+    """During the block, this virtual clock advances with the calls of functions, about as fast as a real one would.
+
+    Work then takes the same time on every machine. Even CPU time does not: a virtual machine counts its pauses in it.
+    """
+    calls = 0
+
+    def count(frame, event, argument) -> None:
+        nonlocal calls
+        if event in ("call", "c_call"):
+            calls += 1
+            if calls % 100 == 0:
+                clock.jump(100 * seconds_a_call)
+
+    earlier = sys.getprofile()
+    sys.setprofile(count)
+    try:
+        yield
+    finally:
+        sys.setprofile(earlier)
 
 
 @asynccontextmanager
