@@ -6,6 +6,7 @@ import pytest
 
 from yakt.cli import main
 from yakt.lab.bench import image
+from yakt.lab.bench.scaled_cluster import SESSION_MS, Scale, ScaledCluster
 
 
 @pytest.mark.slow
@@ -30,6 +31,18 @@ def test_everything_is_measured(capsys: pytest.CaptureFixture[str]) -> None:
     assert report["small_topics"]["bytes"] > 0
     for name in ("snapshot", "load"):
         assert report[name]["seconds"] > 0
+
+
+def test_the_wait_for_the_preferred_election_is_not_part_of_its_cost() -> None:
+    cluster = ScaledCluster(Scale(topics=2, partitions=10, brokers=4, led=10))
+    cluster.register(busy_session_ms=SESSION_MS)
+    cluster.fill("create topics")
+    fenced = cluster.fence()
+    began = cluster.now
+    elected = cluster.balance()
+    assert cluster.now - began > 200
+    assert (fenced.turns, elected.turns) == (1, 1)
+    assert elected.records >= 10
 
 
 def test_an_impossible_scale_is_refused(capsys: pytest.CaptureFixture[str]) -> None:

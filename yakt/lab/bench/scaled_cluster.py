@@ -80,6 +80,18 @@ class WorkTime:
         return result
 
 
+@attrs.define
+class Turns:
+    """The turns of the controller's periodic work since the log ended at `start_offset`, and their time."""
+
+    start_offset: int
+    count: int = 0
+    leader: WorkTime = attrs.Factory(WorkTime)
+    follower: WorkTime = attrs.Factory(WorkTime)
+    decide_s: float = 0.0
+    """The part of the leader's time before the replay."""
+
+
 @attrs.frozen(kw_only=True)
 class PartitionCost:
     """What some work costs for each partition that it concerns, and its longest piece."""
@@ -246,18 +258,33 @@ class ScaledCluster:
     # --- measurements
 
     def work_off(self, work: str, partitions: int, is_done: Callable[[], bool]) -> PartitionCost:
-        """Let time pass, and the controller do its periodic work on so many partitions, until it is done."""
-        leader, follower = WorkTime(), WorkTime()
-        start, turns, decide_s = self.log.end_offset, 0, 0.0
+        """Let time pass, and the controller do its periodic work on so many partitions, until it is done.
+
+        The work changes which partitions the busy broker leads. The wait for it is not part of the cost.
+        """
+        led = self.leader.image.partition_table.counts.led
+        led_at_first = led[BUSY]
+        turns = Turns(self.log.end_offset)
         while not is_done():
-            self.now = max(self.now, float(self.active.deadline))
-            before_s = leader.seconds
-            leader.measure(lambda: self.active.on_deadline(Instant(self.now), self.now_ms))
-            decide_s += leader.seconds - before_s
-            self.commit(leader, follower)
-            turns += 1
-        cost = cost_of(work, partitions, leader, follower)
-        return attrs.evolve(cost, records=self.log.end_offset - start, turns=turns, decide_s=decide_s)
+            # The preferred election is due only after minutes. Meanwhile, the controller looks for degraded brokers
+            # in hundreds of turns, whose cost depends on the number of brokers, and not on that of the partitions.
+            is_waiting = self.active.deadline > self.now and led[BUSY] == led_at_first
+            if is_waiting:
+                turns = Turns(self.log.end_offset)
+            self._take_turn(turns)
+
+        cost = cost_of(work, partitions, turns.leader, turns.follower)
+        records = self.log.end_offset - turns.start_offset
+        return attrs.evolve(cost, records=records, turns=turns.count, decide_s=turns.decide_s)
+
+    def _take_turn(self, turns: Turns) -> None:
+        """Go to the controller's next deadline, and add the time of what it does then to `turns`."""
+        self.now = max(self.now, float(self.active.deadline))
+        before_s = turns.leader.seconds
+        turns.leader.measure(lambda: self.active.on_deadline(Instant(self.now), self.now_ms))
+        turns.decide_s += turns.leader.seconds - before_s
+        self.commit(turns.leader, turns.follower)
+        turns.count += 1
 
     def create_large_topic(self) -> Iterator[PartitionCost]:
         """Create the largest topic that one command can create, and delete it."""
