@@ -32,6 +32,7 @@ from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.ops.backup.running_voters import Running, check_voters
+from yakt.ops.backup.starting import start_command
 from yakt.raft.trust.rules import is_repair
 from yakt.server.moving_in import check_movable
 from yakt.storage import format as fmt
@@ -108,7 +109,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.again is None:
         print(describe_clock(now_ms))
     advise(f"To read the records before them: yakt log {shlex.quote(str(directory / OLD_LOG))}")
-    advise(f"Node {node_id} is the only voter now. Start it: yakt serve CONFIGURATION")
+    advise(f"Node {node_id} is the only voter now. Start it: {start_command(directory, node_id, arguments.config)}")
     advise("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")
     advise(name_in_other_files(node_id))
     return DONE

@@ -36,6 +36,7 @@ from yakt.ops.backup.restore import check_empty, restore
 from yakt.ops.backup.restore_report import Target, Way
 from yakt.ops.backup.restored_state import RestoredState, restore_state
 from yakt.ops.backup.running_voters import Running, check_voters
+from yakt.ops.backup.starting import start_command
 from yakt.queries.in_words import numbers
 
 _TO_TEST = "To test a backup while its cluster runs, restore it with another `id` in [cluster]"
@@ -162,7 +163,8 @@ def _restore_node(arguments: argparse.Namespace) -> int:
         lines.append(describe_clock(now_ms))
     if merged is not None:
         lines += report.describe_merge(merged, latest)
-    advise("\n".join([*lines, "", *report.next_steps(target)]))
+    start = start_command(config.node.data, config.node.id, config_path)
+    advise("\n".join([*lines, "", *report.next_steps(target, start)]))
     return DONE
 
 

@@ -1,6 +1,5 @@
 """What `yakt snapshot restore` tells the operator: its warnings, what it has restored, and what to do next. Pure."""
 
-import shlex
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from pathlib import Path
@@ -152,8 +151,8 @@ def _listed(names: Sequence[str]) -> str:
     return ", ".join(names[:NAMES_SHOWN]) + more
 
 
-def next_steps(target: Target) -> Iterator[str]:
-    """The instructions that are printed after a node is restored."""
+def next_steps(target: Target, start_command: str) -> Iterator[str]:
+    """The instructions that are printed after a node is restored. `start_command` starts it on this machine."""
     config, others = target.config, target.other_voters
     they = " and ".join(f"node {voter}" for voter in others)
     yield "What to do next:"
@@ -162,9 +161,9 @@ def next_steps(target: Target) -> Iterator[str]:
             f"- Restore the same file on {they} too, each with its own configuration, before you start any. Each must "
             "print the same lineage."
         )
-        yield f"- Start each node: yakt serve {shlex.quote(str(target.config_path))}"
+        yield f"- Start each node: {start_command}"
     else:
-        yield f"- Start this node: yakt serve {shlex.quote(str(target.config_path))}"
+        yield f"- Start this node: {start_command}"
     if target.way is Way.ONLY_VOTER:
         yield (
             "- Restore no other node. Start each with an empty directory, and add it as a voter: yakt quorum add id=ID"
