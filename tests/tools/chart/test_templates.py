@@ -233,14 +233,21 @@ def test_rules_for_principals_and_a_protocol_together_with_tls(tmp_path: Path) -
     [
         ("image.tag=20261224", "yakt:20261224"),
         ("image.tag=1.10", "yakt:1.10"),
+        ("image.repository=yakt", f"yakt:{__version__}"),
         ("image.tag=", f"yakt:{__version__}"),
         ("image.tag=null", f"yakt:{__version__}"),
         (f"image.digest={DIGEST}", f"yakt@{DIGEST}"),
         (f"image.tag={DIGEST}", f"yakt@{DIGEST}"),
         (f"image.tag=1.0@{DIGEST}", f"yakt:1.0@{DIGEST}"),
         (f"image.repository=yakt@{DIGEST}", f"yakt@{DIGEST}"),
-        ("global.imageRegistry=mirror.example/all/,image.repository=ops/yakt", "mirror.example/all/ops/yakt:latest"),
-        ("global.imageRegistry=mirror.example,image.repository=own.example:5000/yakt", "mirror.example/yakt:latest"),
+        (
+            "global.imageRegistry=mirror.example/all/,image.repository=ops/yakt",
+            f"mirror.example/all/ops/yakt:{__version__}",
+        ),
+        (
+            "global.imageRegistry=mirror.example,image.repository=own.example:5000/yakt",
+            f"mirror.example/yakt:{__version__}",
+        ),
     ],
 )
 def test_the_name_of_the_image(tmp_path: Path, settings: str, image: str) -> None:
