@@ -1,6 +1,7 @@
 """An installed package works as a checkout does: it is built, installed with pip, and used in another directory."""
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -105,7 +106,40 @@ def test_yakt_init_has_the_systemd_unit_and_the_alerts(installed: Path, tmp_path
 def test_the_help_leads_to_every_page_of_the_manual(installed: Path, tmp_path: Path) -> None:
     manual = Path(run(installed / "yakt", "--help", cwd=tmp_path).splitlines()[-1].strip())
     assert manual.is_relative_to(installed.parent)
-    assert sorted(os.listdir(manual)) == sorted(os.listdir(ROOT / "docs"))
+    assert set(os.listdir(manual)) == {*os.listdir(ROOT / "docs"), "README.md", "CHANGELOG.md", "LICENSE", "tools"}
+    for name in ("tools/alerts.yml", "tools/grafana.json"):
+        assert (manual / name).read_bytes() == (ROOT / name).read_bytes()
+
+
+def links_of(page: Path) -> list[str]:
+    """The targets of a page's links to other files."""
+    return re.findall(r"\]\((?!https?:|#)([^\s)]+)\)", page.read_text())
+
+
+def test_no_installed_page_has_a_dead_link(installed: Path) -> None:
+    [package] = (installed.parent / "lib").glob("python3.*/site-packages/yakt")
+    targets = {(page.parent / link.partition("#")[0]) for page in package.rglob("*.md") for link in links_of(page)}
+    assert [target for target in targets if not (target.exists() and target.resolve().is_relative_to(package))] == []
+
+    # The manual loses only its links to the tests, which are not installed.
+    for page in (ROOT / "README.md", ROOT / "CHANGELOG.md", *ROOT.glob("docs/*.md")):
+        kept = [Path(link).name for link in links_of(page) if "tests/" not in link]
+        assert [Path(link).name for link in links_of(package / "docs" / page.name)] == kept, page
+    assert "(`tests/README.md` in YAKt's repository)" in (package / "docs/contributing.md").read_text()
+
+
+def test_yakt_apply_has_its_scripts(installed: Path, tmp_path: Path) -> None:
+    """The stand-in for ssh reaches no host. By then, the command has read the directory and its scripts."""
+    run(installed / "yakt", "init", "cluster", "--hosts=n1", "--brokers=n1", "--release-version=4.4", cwd=tmp_path)
+    (tmp_path / "ssh").write_text('#!/bin/sh\necho "no route" >&2\nexit 255\n')
+    (tmp_path / "ssh").chmod(0o755)
+    script = f'PATH={tmp_path}:$PATH {installed}/yakt apply cluster --dry-run 2>&1; echo "status $?"'
+    said = run("sh", "-c", script, cwd=tmp_path)
+    assert "n1: no route" in said
+    assert said.endswith("status 1\n")
+    [package] = (installed.parent / "lib").glob("python3.*/site-packages/yakt")
+    for file in (*ROOT.glob("yakt/ops/apply/scripts/*"), ROOT / "yakt/ops/apply/kafka.service"):
+        assert (package.parent / file.relative_to(ROOT)).read_bytes() == file.read_bytes()
 
 
 def test_yakt_dev_has_its_page(installed: Path, tmp_path: Path) -> None:
@@ -137,7 +171,7 @@ def test_completion(installed: Path, tmp_path: Path, shell: str) -> None:
 def test_a_git_url_gives_the_same_files(installed: Path, tmp_path: Path) -> None:
     if not (ROOT / ".git").exists():
         pytest.skip("this checkout is not a git repository")
-    if run("git", "status", "--porcelain", "yakt", "docs", cwd=ROOT):
+    if run("git", "status", "--porcelain", "yakt", "docs", "tools", cwd=ROOT):
         pytest.skip("this checkout has changes that a clone would lack")
     run("git", "clone", "--quiet", ROOT, "clone", cwd=tmp_path)
     run(installed / "pip", "wheel", "--no-deps", f"git+file://{tmp_path}/clone", cwd=tmp_path)
