@@ -1,12 +1,14 @@
 """The reference pages say what the code declares. `--rewrite` writes them anew."""
 
+import argparse
 import re
 from pathlib import Path
 
 import pytest
 
 from tests.docs.error_codes import MEANINGS
-from tests.docs.reference import PAGES, VARIABLES
+from tests.docs.reference import FOR_DEVELOPERS, OPTION_VARIABLES, PAGES, VARIABLES
+from yakt.cli import SUBCOMMANDS, load_subcommand
 
 ROOT = Path(__file__).parents[2]
 
@@ -25,7 +27,8 @@ def test_the_variables_are_those_that_the_code_reads() -> None:
     read += re.findall(r'VARIABLE = "(YAKT_[A-Z_]+)"', source)
     read += re.findall(r"\$(YAKT_[A-Z_]+)\b", source)  # as messages name them
     read += re.findall(r"\$\{([A-Z_]+):-", (ROOT / "tools" / "yakt").read_text(encoding="utf-8"))
-    assert set(read) == set(VARIABLES)
+    assert set(read) == {*VARIABLES, *OPTION_VARIABLES}
+    assert [name for name in OPTION_VARIABLES if f"${name}" not in PAGES["cli.md"]()] == []
 
 
 def test_the_error_codes_are_those_that_a_node_gives() -> None:
@@ -34,3 +37,22 @@ def test_the_error_codes_are_those_that_a_node_gives() -> None:
         path.read_text(encoding="utf-8") for one in packages for path in (ROOT / "yakt" / one).rglob("*.py")
     )
     assert set(re.findall(r'RefusedError\(\s*"([A-Z_]+)"', source)) == MEANINGS.keys()
+
+
+def test_the_page_on_the_command_line_has_every_option_that_operators_can_give() -> None:
+    """The generator replaces repeated rows by references, which must not lose an option."""
+    sections = {part.partition("\n")[0]: part for part in PAGES["cli.md"]().split("\n## ")}
+    common = sections["Options of the commands for a cluster"]
+    parsers = [load_subcommand(name, one)[1] for name, one in SUBCOMMANDS.items()]
+    missing = []
+    for parser in parsers:
+        if parser.prog in FOR_DEVELOPERS:
+            continue
+        section = sections[parser.prog]
+        named = section + common if "All [common options]" in section else section
+        for action in parser._actions:
+            if isinstance(action, argparse._SubParsersAction):
+                parsers += action.choices.values()
+            elif action.dest != "help" and action.help != argparse.SUPPRESS:
+                missing += [(parser.prog, flag) for flag in action.option_strings if flag not in named]
+    assert missing == []

@@ -70,3 +70,11 @@ def test_the_manual_names_no_commit_and_no_release_before_0_4_0(page: Path) -> N
 def test_commits_and_old_releases_are_told_from_other_numbers() -> None:
     text = "Since 0.3.0. In release 0.2, at `02bb32f6`; 0.4.0, 127.0.0.1, 0.0.0.0, 0.3 s, 86400000, defaced"
     assert HISTORY.findall(text) == ["0.3.0", "release 0.2", "02bb32f6"]
+
+
+def test_the_promise_of_compatibility_names_the_modules_that_have_public_names() -> None:
+    promised = (ROOT / "docs" / "compatibility.md").read_text(encoding="utf-8").partition("## Public Python modules")[2]
+    listed = (ROOT / "docs" / "python.md").read_text(encoding="utf-8").partition("## Public names")[2]
+    modules = re.findall(r"^\| `(yakt\.\w+)` \|", listed, re.MULTILINE)
+    assert modules
+    assert re.findall(r"`(yakt\.\w+)`", promised) == modules
