@@ -40,7 +40,9 @@ async def abort_without_a_leader_and_then_commit(coordinator, leader, start):
     return [value for *_, value in await until(partial(in_thread, read_all, coordinator.address, "ledger"))]
 
 
-@pytest.mark.parametrize(("version", "is_affected"), [("4.1.1", False), ("4.3.1", True), ("4.4.0", True)])
+@pytest.mark.parametrize(
+    ("version", "is_affected"), [("4.1.1", False), ("4.2.1", False), ("4.3.1", True), ("4.4.0", True)]
+)
 async def test_which_brokers_drop_an_abort_while_a_partition_is_offline(kafka_tools, tmp_path, version, is_affected):
     tools = kafka_tools(version)
     ports = dict(zip((1, 11, 12), free_ports(3), strict=True))

@@ -68,7 +68,7 @@ def test_maven_cannot_download(machine: Path) -> None:
     install_java(machine)
     install(machine, "mvn", "print('[INFO] x\\n[ERROR] no such artifact\\n[ERROR] help'); sys.exit(1)")
     assert refusal("4.9.9").endswith(
-        "Maven could not download Kafka 4.9.9 (tested are 3.9.1, 4.1.1, 4.3.1, 4.4.0): no such artifact"
+        "Maven could not download Kafka 4.9.9 (tested are 3.9.1, 4.1.1, 4.2.1, 4.3.1, 4.4.0): no such artifact"
     )
 
 

@@ -18,7 +18,7 @@ import attrs
 
 from yakt.errors import ConfigError
 
-TRIED = ("3.9.1", "4.1.1", "4.3.1", "4.4.0")
+TRIED = ("3.9.1", "4.1.1", "4.2.1", "4.3.1", "4.4.0")
 """The tested releases. Others from 3.9 on may work too; earlier ones do not support metadata.version 21."""
 DEFAULT = TRIED[-1]
 FETCH_S = 600.0
