@@ -3,7 +3,7 @@
 import pytest
 
 from tests.controller.degraded import Fleet
-from yakt.controller.delayed_connections import Arrival, DelayedConnections
+from yakt.controller.delayed_connections import PATIENCE_MAX_S, Arrival, DelayedConnections
 from yakt.controller.sessions import POSTPONEMENT_S, BrokerSessions
 from yakt.ids import Instant
 from yakt.metadata.request import Origin
@@ -137,3 +137,40 @@ def test_no_broker_is_stalled_while_others_get_through_late():
     assert not fleet.ever_shown
     fleet.run(3)
     assert fleet.signs == {0: ["stalled"]}
+
+
+def test_late_brokers_excuse_a_missing_fetch_only_for_a_limited_time(sessions):
+    def is_excused(now):
+        sessions.delayed_connections.note_broker(Arrival(OTHER, now, was_delayed=True), now)
+        return sessions.may_fetch_be_waiting(sessions.get(1, 5), 9, now)
+
+    assert is_excused(8 + PATIENCE_MAX_S)
+    assert not is_excused(9 + PATIENCE_MAX_S)
+
+
+def test_a_leader_that_is_always_late_still_fences_a_dead_broker(sessions):
+    arrival = Arrival(OWN, 1)
+    sessions.delayed_connections.note_queued(arrival, 1)
+    assert expired_by(sessions, range(12)) is None
+    sessions.delayed_connections.note_turn(arrival, 11)
+    assert expired_by(sessions, range(13, 100, 2)) == 39
+
+
+def test_a_broker_that_has_got_through_gets_the_whole_patience_again(sessions):
+    sessions.delayed_connections.note_queued(Arrival(OWN, 1), 1)
+    assert expired_by(sessions, range(20)) is None
+    sessions.renew(1, 5, 20, 9000)
+    assert expired_by(sessions, range(20, 100)) == 20 + 9 + 30
+
+
+def test_the_next_attempt_of_a_broker_that_has_given_up_counts_too():
+    assert fenced_at([(OWN, 8, 12), (OWN, 13, 16)], ending="note_given_up") == 18
+
+
+def test_a_delayed_connection_keeps_its_grace_after_a_prompt_step():
+    delayed = DelayedConnections()
+    arrival = Arrival(OWN, 1)
+    for queued_at, served_at in ((1, 12), (12.5, 12.5)):
+        delayed.note_queued(arrival, queued_at)
+        delayed.note_turn(arrival, served_at)
+    assert delayed.excuses(OWN, due_at=9, now=13)

@@ -49,3 +49,16 @@ def test_a_broker_may_have_uncommitted_records_from_a_leader_of_kafka():
 
 def test_the_epoch_before_the_log_is_unknown_if_no_snapshot_ends_there():
     assert verdict(3, 100, snapshot=(5, 220)) is FITS
+
+
+@pytest.mark.parametrize("unmarked", [None, 1, 2, 3, 4])
+@pytest.mark.parametrize("no_mark", ["missing", 0])
+def test_one_epoch_of_kafkas_is_enough_in_any_snapshot_and_anywhere_in_the_log(unmarked, no_mark):
+    marks = {epoch: 7 if epoch != unmarked else no_mark for epoch in (1, 2, 3, 4)}
+    marks = {epoch: mark for epoch, mark in marks.items() if mark != "missing"}
+    snapshots = ((OffsetAndEpoch(1, 100), 1), (OffsetAndEpoch(3, 250), 1))
+    epochs = (OffsetAndEpoch(2, 100), OffsetAndEpoch(3, 200), OffsetAndEpoch(4, 280))
+    log = RaftLog(LogState(100, 300, epochs, snapshots, marks=marks))
+    quorum = SimpleNamespace(log=log, high_watermark=300, trust=SimpleNamespace(lineage_id=ZERO_UUID))
+    found = judge(quorum, OffsetAndEpoch(1, 150), is_confirmed=True, is_registered=False)
+    assert found is (FOREIGN if unmarked is None else FITS)

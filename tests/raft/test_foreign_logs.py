@@ -5,7 +5,7 @@ from itertools import permutations
 import pytest
 
 from yakt.ids import ZERO_UUID, OffsetAndEpoch, ReplicaKey
-from yakt.raft.foreign_logs import ForeignLog, ForeignLogs, ForeignLogsReport
+from yakt.raft.foreign_logs import REPORTS_MAX, ForeignLog, ForeignLogs, ForeignLogsReport
 
 BROKER = ReplicaKey(11, b"d" * 16)
 UNNAMED = ReplicaKey(11, ZERO_UUID)
@@ -63,3 +63,28 @@ def test_all_nodes_keep_the_same_entries_in_any_order():
 
 def test_entries_that_could_not_be_stored_are_ignored():
     assert not memory(ForeignLog(BROKER, END, -2), ForeignLog(BROKER, OffsetAndEpoch(-1, 5), 1)).entries()
+
+
+def test_an_epoch_without_a_mark_proves_no_shared_history():
+    logs = memory()
+    logs.on_report(2, ForeignLogsReport(3, 0, (ENTRY,)))
+    logs.merge_reports({3: 0})
+    assert not logs.entries()
+
+
+def test_only_so_many_reports_are_kept():
+    logs = memory()
+    logs.on_report(0, ForeignLogsReport(3, 77, (ENTRY,)))
+    for sender in range(1, REPORTS_MAX + 1):
+        logs.on_report(sender, ForeignLogsReport(3, 77, ()))
+    logs.merge_reports({3: 77})
+    assert not logs.entries()
+
+
+@pytest.mark.parametrize("shown", [END, OffsetAndEpoch(3, 200)], ids=["the same log", "another"])
+def test_a_broker_is_suspected_again_when_a_foreign_log_returns(shown):
+    logs = memory(ENTRY)
+    logs.on_fitting_fetch(BROKER)
+    assert not logs.suspects(11)
+    logs.on_refused(BROKER, shown, 60)
+    assert logs.suspects(11)

@@ -91,3 +91,20 @@ async def test_a_place_that_cannot_be_written_gives_one_warning_until_it_can(tmp
     record.path.parent.mkdir()
     await trio.sleep(CHECK_WITH_LOG_S)
     assert record.had_log()
+
+
+@pytest.mark.parametrize(("slow_disks", "is_committed"), [((1,), True), ((2, 3), False)])
+async def test_neither_a_commit_nor_a_sync_alone_is_recorded(
+    record, nursery, without_threads, slow_disks, is_committed
+):
+    cluster = Cluster(eager=(1, 2, 3))
+    for node_id in slow_disks:
+        cluster.nodes[node_id].holds_flushes = True
+    driver = cluster.nodes[1].driver
+    quorum = driver.core.quorum
+    cluster.run(10, until=lambda: quorum.log.end_offset > 0)
+    assert (quorum.high_watermark > 0, quorum.log.flushed_end > 0) == (is_committed, not is_committed)
+
+    nursery.start_soon(keep_record, record, driver)
+    await trio.sleep(5)
+    assert not record.had_log()
