@@ -55,6 +55,11 @@ def node(host):
     return parse_config((CLUSTER / host / "node.toml").read_text(), host)
 
 
+def names(certificate):
+    """The host names and addresses in a certificate of the cluster's directory."""
+    return {name for kind, name in ssl._ssl._test_decode_cert(CLUSTER / certificate)["subjectAltName"] if kind != "URI"}
+
+
 def is_trusted(certificate, authorities):
     return (
         subprocess.run(
@@ -68,7 +73,7 @@ def expire(name):
     """Sign one of the administrator's certificates again, with an end in the past."""
     path = ADMIN / f"{name}.pem"
     rest = path.read_bytes().partition(b"-----END CERTIFICATE-----\n")[2]
-    x509 = "openssl x509 -copy_extensions copyall"
+    x509 = "SSL_CERT_FILE=/dev/null openssl x509 -copy_extensions copyall"
     request = f"{x509} -x509toreq -in {name}.pem -signkey {name}.key"
     sign = f"{x509} -req -days -1 -set_serial 1 -CA ca.pem -CAkey ca.key"
     path.write_bytes(subprocess.check_output(f"{request} | {sign}", shell=True, cwd=ADMIN) + rest)

@@ -23,7 +23,12 @@ def first_day(tmp_path_factory):
 def in_cluster(first_day, tmp_path, monkeypatch):
     """The working directory has a `cluster` with three nodes, three brokers and the application `shop`."""
     monkeypatch.chdir(tmp_path)
-    shutil.copytree(first_day, CLUSTER)
+    copy_cluster(first_day)
+
+
+def copy_cluster(source):
+    """Copy a cluster's directory into the working directory, as if `yakt init` had written it there."""
+    shutil.copytree(source, CLUSTER)
     for name in ("env", "client.properties", ".init-record"):
         path = CLUSTER / "admin" / name
-        path.write_text(path.read_text().replace(str(first_day), str(CLUSTER.absolute())))
+        path.write_text(path.read_text().replace(str(source), str(CLUSTER.absolute())))

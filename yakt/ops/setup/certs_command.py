@@ -3,6 +3,7 @@
 import argparse
 import os
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from yakt.client.exit_status import DONE
@@ -12,13 +13,17 @@ from yakt.errors import ConfigError
 from yakt.net.pem_files import certificates_in
 from yakt.ops.setup import certs
 from yakt.ops.setup.init import journal, ledger
-from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, Layout
-from yakt.ops.setup.init.logins import CA_FILE
+from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, Layout, Rotation
+from yakt.ops.setup.init.logins import CA_FILE, NEW_CA, OLD_CA
 from yakt.ops.setup.init.manifest import MANIFEST, MANIFEST_FILE, parse_manifest
+from yakt.ops.setup.init.old_backups import check_age
 from yakt.ops.setup.init.running import run_task, warn
 from yakt.ops.setup.init.tasks import Task
 
 add_arguments = certs.add_arguments
+
+_SETTINGS_OF_COPIES = ("*/node*.toml", "*/server.properties", f"{CLIENTS_DIRECTORY}/*/client.properties")
+"""A ca.pem beside one of these files is a copy of the cluster's. Any other may be of another CA."""
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -45,7 +50,7 @@ def _renew(cluster: Path, arguments: argparse.Namespace) -> int:
             raise
         # This command needs no more than the CA, so it works without a usable init.toml.
         with journal.locked(cluster):
-            ledger.check_authorities(journal.read_files(cluster))
+            _check_keys_are_current(cluster)
             certs.run(arguments)
         warn([f"The hosts' directories still have the old certificates. {' '.join(exc.problems)}. Then use --update."])
         return DONE
@@ -58,6 +63,7 @@ def _renew(cluster: Path, arguments: argparse.Namespace) -> int:
 
 
 def _add(cluster: Path, arguments: argparse.Namespace) -> int:
+    _check_keys_are_current(cluster)
     try:
         layout, _ = parse_manifest(cluster.absolute(), read_text(cluster / MANIFEST))
     except ConfigError as exc:
@@ -76,6 +82,30 @@ def _add(cluster: Path, arguments: argparse.Namespace) -> int:
         "--add-clients write a certificate together with all other files."
     )
     return DONE
+
+
+def _check_keys_are_current(cluster: Path) -> None:
+    """Refuse a CA that a rotation has replaced, as `yakt init` does. Raises ConfigError.
+
+    The user would install its ca.pem together with the certificates, and the old keys would work again.
+    """
+    places = [path.parent for pattern in _SETTINGS_OF_COPIES for path in cluster.glob(pattern)]
+    copies = sorted({place.relative_to(cluster) / CA_FILE for place in places})
+    own = [Path(ADMIN_DIRECTORY, name) for name in (CA_FILE, NEW_CA, OLD_CA)]
+
+    # Another user may own a host's directory. The others, and the digests, still tell of a rotation.
+    files = {}
+    for path in (*own, *copies, journal.AUTHORITIES, MANIFEST):
+        with suppress(OSError):
+            if (text := journal.read(cluster / path)) is not None:
+                files[path] = text
+
+    rotation: Rotation = "none"
+    with suppress(ConfigError):
+        rotation = parse_manifest(cluster.absolute(), files.get(MANIFEST))[0].rotation
+    check_age(cluster.absolute(), files, copies, rotation)
+    ledger.check_authorities(files)
+    ledger.check_unrecorded_rotation(rotation, files)
 
 
 def _take_listed_nodes(layout: Layout, arguments: argparse.Namespace) -> dict[str, list[str]]:

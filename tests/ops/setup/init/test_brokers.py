@@ -2,12 +2,11 @@
 
 import re
 import shutil
-import ssl
 import subprocess
 
 import pytest
 
-from tests.support.init_directories import ADMIN, CLUSTER, check_files_agree, edit, files, init, refused
+from tests.support.init_directories import ADMIN, CLUSTER, check_files_agree, edit, files, init, names, refused
 from yakt.storage.properties import read_properties
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("in_cluster")]
@@ -24,10 +23,6 @@ def append(hosts, text, name="server.properties"):
 
 def properties(host):
     return read_properties(CLUSTER / host / "server.properties")
-
-
-def names(certificate):
-    return {name for kind, name in ssl._ssl._test_decode_cert(CLUSTER / certificate)["subjectAltName"] if kind != "URI"}
 
 
 def test_a_new_broker_gets_the_shared_edits_and_the_others_are_named_before_it_starts():
@@ -166,3 +161,14 @@ def test_an_older_backup_of_admin_does_not_move_a_broker_back():
 
     edit("admin/init.toml", "13@b5", "13@b3")
     assert "moves from b5 to b3" in init("--update")
+
+
+def test_a_move_without_a_usable_ca_waits_for_the_rotation():
+    (ADMIN / "ca.key").unlink()
+    edit("admin/init.toml", "13@b3", "13@b5")
+    assert "change 13@b5 back to 13@b3" in refused("--rotate-ca trust")
+    edit("admin/init.toml", "13@b5", "13@b3")
+    init("--rotate-ca trust")
+    init("--rotate-ca issue")
+    edit("admin/init.toml", "13@b3", "13@b5")
+    assert "moves from b3 to b5" in init("--update")

@@ -41,6 +41,12 @@ def test_a_value_stays_one_value():
     assert new_broker(r"note=a\nnode.id=1\\ \u20ac")[0] == {"note": "a\nnode.id=1\\ €"}
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "latin-1"])
+def test_kafka_reads_the_same_value_from_the_new_file_as_from_the_others(encoding):
+    saved = "ssl.truststore.password=voilà".encode(encoding)
+    assert new_broker(saved.decode(errors="surrogateescape"))[0] == parse(saved.decode("latin-1"))
+
+
 def test_a_shared_deletion_is_inherited():
     assert new_broker("", "", deleted="ssl.client.auth")[0] == {"ssl.client.auth": None}
 

@@ -98,6 +98,21 @@ def test_brokers_keep_their_ids_if_their_list_was_edited(old):
     old("init cluster --add-brokers b4")
     shutil.rmtree(CLUSTER / "b1")
     edit("admin/init.toml", "b1,b2,b3", "b2,b3,b4")
+    yakt("certs add cluster/admin --user ann")
     assert "Your edits" not in init("--renew")
     assert '["12@b2", "13@b3", "14@b4"]' in (ADMIN / "init.toml").read_text()
     check_files_agree({1: "n1"})
+
+
+@pytest.mark.before_release
+def test_yakt_certs_renews_after_a_rotation_by_hand_but_not_with_the_replaced_ca(old):
+    old("init cluster --hosts n1 --brokers b1 --release-version 4.2")
+    ADMIN.rename("backup")
+    old("certs new cluster/admin 1=n1 --broker 11=b1 --user admin --user prometheus")
+    (ADMIN / "init.toml").write_text("[")
+    assert "node1.pem: valid for 365 days" in yakt("certs renew cluster/admin")
+    shutil.copy("backup/init.toml", ADMIN)
+    yakt("certs renew cluster/admin")
+
+    shutil.copytree("backup", ADMIN, dirs_exist_ok=True)
+    assert "has a newer CA" in yakt("certs renew cluster/admin", status=1)

@@ -3,11 +3,15 @@
 from collections.abc import Sequence
 from pathlib import Path
 
+import attrs
+
 from yakt.ops.setup.init import broker_files
 from yakt.ops.setup.init.adoption import node_configs
 from yakt.ops.setup.init.broker_moves import Move
 from yakt.ops.setup.init.contents import Files
 from yakt.ops.setup.init.layout import Layout
+from yakt.ops.setup.init.logins import hosts_by_login
+from yakt.ops.setup.init.outcome import Change
 
 
 def advertised_hosts(layout: Layout, disk: Files, moves: Sequence[Move]) -> dict[str, list[str]]:
@@ -26,3 +30,15 @@ def advertised_hosts(layout: Layout, disk: Files, moves: Sequence[Move]) -> dict
         listeners = broker_files.advertised_listeners(broker_files.properties_in(text))
         hosts[f"broker{broker.id}"] = broker_files.hosts_in(listeners)
     return hosts
+
+
+def advertised_by_new_servers(change: Change) -> dict[str, list[str]]:
+    """The hosts by login that the added nodes and brokers advertise, besides their own."""
+    added = attrs.evolve(change.after, nodes=tuple(change.added_nodes), brokers=tuple(change.added_brokers))
+    places = {server.host for server in (*added.nodes, *added.brokers)}
+    files = {path: text for path, text in change.files.items() if path.parts[0] in places}
+    own = hosts_by_login(added)
+    return {
+        login: [host for host in hosts if host and host not in own[login]]
+        for login, hosts in advertised_hosts(added, files, ()).items()
+    }

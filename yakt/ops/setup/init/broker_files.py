@@ -46,8 +46,8 @@ def advertised_listeners(properties: Mapping[str, str]) -> str:
 
 def inter_broker_port(properties: Mapping[str, str]) -> int:
     """The port of the listener between the brokers, which accepts the cluster's certificates."""
-    name = re.escape(properties.get("inter.broker.listener.name", ""))
-    found = re.search(rf"(?i)\b{name}://[^,]*:([0-9]{{1,5}})", advertised_listeners(properties))
+    name = properties.get("inter.broker.listener.name") or properties.get("security.inter.broker.protocol", "")
+    found = re.search(rf"(?i)(?:^|,)\s*{re.escape(name)}://[^,]*:([0-9]{{1,5}})", advertised_listeners(properties))
     return int(found[1]) if found else BROKER_PORT
 
 

@@ -1,8 +1,10 @@
 """Writes settings with their reasons in the syntax of each kind of file. No value can become a key or a command."""
 
 import json
+import re
 import shlex
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
 
 from yakt.config.text import decode_text
 from yakt.metadata.recommended import Setting, Value
@@ -11,6 +13,29 @@ from yakt.metadata.recommended import Setting, Value
 def toml_table(header: str, settings: Iterable[Setting]) -> str:
     """A table under a header such as `[node]`, after an empty line."""
     return f"\n{header}\n" + _lines(settings, lambda key, value: f"{key} = {as_json(value)}")
+
+
+def toml_lines(table: Mapping[str, Any]) -> str:
+    """A line for each key of a table as `tomli` has read it. Tables within it are written inline."""
+    return "".join(f"{toml_key(key)} = {_toml_value(value)}\n" for key, value in table.items())
+
+
+def toml_key(key: str) -> str:
+    """A key, in quotes if it needs them."""
+    return key if re.fullmatch(r"[A-Za-z0-9_-]+", key) else _toml_value(key)
+
+
+def _toml_value(value: Any) -> str:
+    match value:
+        case dict():
+            pairs = ", ".join(f"{toml_key(key)} = {_toml_value(inner)}" for key, inner in value.items())
+            return f"{{ {pairs} }}"
+        case list():
+            return f"[{', '.join(map(_toml_value, value))}]"
+        case str() | bool():
+            return as_json(value).replace("\x7f", "\\u007f")  # JSON allows this control character, and TOML does not.
+        case _:  # Python prints numbers, dates and times as TOML has them.
+            return str(value)
 
 
 def java_properties(settings: Iterable[Setting]) -> str:

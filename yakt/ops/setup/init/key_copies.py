@@ -68,8 +68,18 @@ def _login(path: Path, keys: Mapping[str, str], disk: Files) -> str:
     old = pem.certificates(present)
     new = pem.certificates(wanted)
     key_file = path if pem.keys(wanted) else path.with_suffix(".key")
-    has_same_key = pem.keys(disk.get(key_file, "")) == pem.keys(keys.get(f"{path.stem}.key", ""))
+    key = pem.keys(keys.get(f"{path.stem}.key", ""))
+    has_same_key = pem.keys(disk.get(key_file, "")) == key or _has_encrypted_copy(path, key, disk)
     return present.replace(old[0].strip(), new[0].strip()) if old and new and has_same_key else wanted
+
+
+def _has_encrypted_copy(store: Path, key: list[str], disk: Files) -> bool:
+    """Whether the user has given this key a passphrase in a key store. Only the certificate tells which key that is."""
+    text = disk.get(store, "")
+    original = Path(ADMIN_DIRECTORY, store.name)
+    has_same_certificate = pem.certificates(text)[:1] == pem.certificates(disk.get(original, ""))[:1]
+    is_key_unchanged = pem.keys(disk.get(original.with_suffix(".key"), "")) == key
+    return pem.is_encrypted(text) and has_same_certificate and is_key_unchanged
 
 
 def _authorities(former: str, wanted: str, present: str) -> str:

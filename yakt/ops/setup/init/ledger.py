@@ -93,9 +93,11 @@ def check_task(ledger: Ledger, before: Layout, after: Layout, disk: Files, *, ha
 
 def format_authorities(files: Files) -> str:
     """The text of `admin/.authorities`: a line for each of YAKt's CAs, in their order. Each stage changes it."""
-    # A rotation takes a lost file of the administrator's from a host's directory.
-    copies = (text for path, text in files.items() if path.match(f"*/{CA_FILE}") and len(path.parts) == 2)
-    trusted = pem.certificates(files.get(Path(ADMIN_DIRECTORY, CA_FILE)) or next(copies, ""))
+    # A rotation takes a lost file of the administrator's from a host's directory. That of a removed node can be stale.
+    left = {path.parent for path in files if path.match("removed-node*")}
+    copies = [path for path in files if path.name == CA_FILE and len(path.parts) == 2]
+    texts = (files[path] for path in sorted(copies, key=lambda path: path.parent in left))
+    trusted = pem.certificates(files.get(Path(ADMIN_DIRECTORY, CA_FILE)) or next(texts, ""))
     return "".join(f"{digest(authority)}\n" for authority in trusted if not pem.is_foreign(authority))
 
 
@@ -122,7 +124,9 @@ def check_unrecorded_rotation(rotation: Rotation, files: Files) -> None:
         return
     trusted = pem.certificates(files.get(Path(ADMIN_DIRECTORY, CA_FILE), ""))
     old = pem.certificates(files.get(Path(ADMIN_DIRECTORY, OLD_CA), ""))
-    if not old or not set(old).isdisjoint(trusted):
+
+    # Without its ca.pem, the administrator's directory has no CA to bring back, and only a rotation can go on.
+    if trusted and (not old or not set(old).isdisjoint(trusted)):
         raise refusal(
             f"the CA was rotated, but {ADMIN_DIRECTORY}/{OLD_CA} is missing or still trusted, so this copy's keys "
             "could bring the old CA back. Git carries no keys: copy the whole directory from where the CA was "

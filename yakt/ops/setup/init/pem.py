@@ -17,6 +17,11 @@ def keys(text: str) -> list[str]:
     return [f"{block}\n" for block in _KEY.findall(text.replace("\r", ""))]
 
 
+def is_encrypted(text: str) -> bool:
+    """Whether a private key needs a passphrase, in the format of PKCS #8 or in the older one of OpenSSL."""
+    return "BEGIN ENCRYPTED PRIVATE KEY" in text or "Proc-Type: 4,ENCRYPTED" in text
+
+
 def is_foreign(text: str) -> bool:
     """Whether the first certificate is from a CA that YAKt has not created. This goes by name, and grants no trust."""
     try:
