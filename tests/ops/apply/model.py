@@ -27,6 +27,10 @@ class InterruptError(Exception):
     pass
 
 
+def interrupt():
+    raise InterruptError("interrupted")
+
+
 def setup_of(role, files):
     return _setup_of(role, tuple(files.items()))
 

@@ -12,6 +12,7 @@ from tests.support.init_directories import CLUSTER, edit, expire, files, init, y
 from yakt.ops import apply
 from yakt.ops.apply.ssh import RootShell, ShellError
 from yakt.ops.apply.wheels import read_wheels
+from yakt.ops.setup import certs
 
 pytestmark = pytest.mark.processes
 
@@ -51,6 +52,7 @@ def test_each_unreachable_host_is_named(in_cluster):
         ("b2/server.properties", "log.dirs=", r"log.dirs=/a\n", "control character"),
         ("b2/broker12.pem", "BEGIN PRIVATE", "BEGIN", "b2/broker12.pem is damaged"),
         ("b2/ca.pem", "BEGIN", "", "b2/ca.pem does not have the CAs"),
+        ("admin/init.toml", '\nid = "', '\nid = ";', "init.toml is damaged"),  # Scripts do not quote this id.
         ("admin/.applied", "{", "", ".applied is damaged"),
     ],
 )
@@ -58,6 +60,15 @@ def test_a_bad_file_is_named_before_any_host_is_contacted(in_cluster, file, old,
     edit(file, old, new)
     said = refused()
     assert (words in said, "Inspecting" in said) == (True, False), said
+
+
+def test_a_ca_whose_date_is_unknown_reaches_no_host(in_cluster, tmp_path):
+    (tmp_path / "openssl").symlink_to(shutil.which("false"))
+    certs.describe.cache_clear()
+    try:
+        assert "openssl cannot read" in refused()
+    finally:
+        certs.describe.cache_clear()
 
 
 @pytest.mark.slow
@@ -114,7 +125,9 @@ def test_only_the_wheels_of_dependencies_are_sent(tmp_path):
     ("script", "words"),
     [
         ("echo why; false; echo not", "^why$"),
+        ("echo fact key secret; echo why; false", "^why$"),
         ("kill -9 $$", "lost"),
+        ("printf 'fact key %04000d' 0; kill -9 $$", "^the connection was lost$"),
         ("yes", "no complete"),
         ("kill -STOP $$", "no complete"),
     ],

@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from tests.ops.apply.model import Copy, InterruptError, World
+from tests.ops.apply.model import Copy, World, interrupt
 from yakt.ops.setup.init.installation import BROKER, NODE
 from yakt.ops.setup.init.ledger import Ledger
 
@@ -37,10 +37,6 @@ TASKS = {
 def at_step(world, number, action):
     steps = count()
     world.at_step = lambda: next(steps) == number and action()
-
-
-def interrupt():
-    raise InterruptError("interrupted")
 
 
 def finish(world, directory, **options):

@@ -4,8 +4,8 @@ import attrs
 import pytest
 
 from tests.ops.apply import model
-from tests.ops.apply.model import Copy, World
-from yakt.ops.apply.facts import Service
+from tests.ops.apply.model import Copy, World, interrupt
+from yakt.ops.apply.facts import Registration, Service
 from yakt.ops.apply.ports import StoppedError
 from yakt.ops.setup.init.installation import BROKER, NODE
 from yakt.ops.setup.init.ledger import Ledger
@@ -341,3 +341,77 @@ def test_of_two_moved_brokers_the_stopped_one_goes_first(world, directory):
     directory.move_broker(12)
     directory.move_broker(13)
     assert done(world, directory, empty_disk=["b2x", "b3x"]) == ["retire 13", "start 13", "retire 12", "start 12"]
+
+
+@pytest.mark.parametrize("cluster_id", [model.CLUSTER_ID, "another"])
+def test_the_disk_tells_whether_a_former_host_with_unknown_settings_is_still_ours(world, directory, cluster_id):
+    old = world.unit(world.at(13))
+    world.crash(world.at(13))
+    old.files[BROKER.settings] = old.files[BROKER.settings].replace(model.CLUSTER_ID, "")
+    old.disks["/a"] = attrs.evolve(old.disks["/a"], meta={"node.id": "13", "cluster.id": cluster_id})
+    directory.move_broker(13)
+    assert world.apply(directory, empty_disk=["b3x"]) == ""
+    assert old.service == (Service.RETIRED if cluster_id == model.CLUSTER_ID else Service.ENABLED)
+
+
+def while_preparing(monkeypatch, change):
+    prepare = model._Run.prepare
+    monkeypatch.setattr(model._Run, "prepare", lambda run, switches: (change(), prepare(run, switches)))
+
+
+def test_an_edit_on_a_host_after_the_first_plan_is_not_overwritten(world, directory, monkeypatch):
+    files = unit(world, 12).files
+    edited = f"{files[BROKER.settings]}late = 1\n"
+    while_preparing(monkeypatch, lambda: files.update({BROKER.settings: edited}))
+    directory.edits[BROKER] = "second"
+    assert "has never had" in world.apply(directory)
+    assert world.actions == []
+
+
+def test_a_server_that_stops_after_its_turn_fails_the_run(world, directory, monkeypatch):
+    roll = model._Run.roll
+    monkeypatch.setattr(model._Run, "roll", lambda *arguments: (roll(*arguments), world.crash(world.at(2))))
+    directory.edits[BROKER] = "second"
+    assert "node 2: it has stopped or changed since its turn" in world.apply(directory)
+
+
+def test_a_started_broker_is_not_taken_for_its_earlier_process(world, directory, monkeypatch):
+    """The controller has not yet fenced the process that has died."""
+    registrations = {13: Registration(world.registered[13], is_fenced=False)}
+    ask = model._Run.quorum
+    monkeypatch.setattr(
+        model._Run, "quorum", lambda run: attrs.evolve(ask(run), brokers=ask(run).brokers | registrations)
+    )
+    world.crash(world.at(13))
+    assert world.apply(directory) == "stopped: b3: broker 13: it to serve"
+
+
+def test_the_old_key_is_tried_at_every_broker(world, directory, monkeypatch):
+    tried = []
+    monkeypatch.setattr(model._Run, "try_old_key", lambda _, broker: tried.append(broker.id))
+    done(world, directory)
+    assert tried == [11, 12, 13]
+
+
+def test_the_host_is_told_which_directories_must_still_be_without_partitions(world, directory, monkeypatch):
+    directory.log_dirs = "/a /b"
+    done(world, directory)
+    for broker_id in directory.brokers:
+        disks = unit(world, broker_id).disks
+        disks["/b"] = attrs.evolve(disks["/b"], has_partitions=False)
+    directory.log_dirs = "/a"
+    prepared = []
+    monkeypatch.setattr(model._Run, "prepare", lambda _, switches: prepared.extend(switches) or interrupt())
+    world.apply(directory)
+    assert [switch.dropped_directories for switch in prepared] == [("/b",)] * 3
+
+
+def test_a_ca_from_the_same_second_as_its_successor_does_not_come_back(world, directory):
+    old = directory.clone()
+    for _ in range(3):
+        directory.rotate()
+        done(world, directory)
+    for server in world.units:
+        world.crash(server)
+    old.authorities = ("2.0",)  # This is another CA than 2, with the same date.
+    assert "bring back a CA" in refused(world, old, overwrite=HOSTS)

@@ -22,7 +22,7 @@ from yakt.ops.apply.directory import ClusterDirectory, read_directory
 from yakt.ops.apply.goal import Goal
 from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.plan import Plan
-from yakt.ops.apply.ports import StoppedError
+from yakt.ops.apply.ports import NotYetError, StoppedError
 from yakt.ops.apply.progress import PrintedProgress
 from yakt.ops.apply.refusals import refusals
 from yakt.ops.apply.roller import YaktRoll, broker_options, parse_roll_options
@@ -155,14 +155,14 @@ class _Run:
         if reasons := refusals(plan, self._rollout.ledger):
             raise StoppedError("\n".join(reasons))
         if self._arguments.dry_run:
-            return TROUBLE if has_work else self._conclude(plan)
+            return TROUBLE if has_work or not self._is_old_key_rejected(plan) else self._conclude(plan)
         if has_work and not self._arguments.yes and not _is_confirmed():
             raise StoppedError("the plan was not confirmed")
 
         try:
             self._roller.forget_other_rolls()
             plan = self._rollout.carry_out(plan)
-        except (StoppedError, OSError) as exc:
+        except (YaktError, OSError) as exc:
             return self._report_failure(exc)
         except KeyboardInterrupt:
             _complain("interrupted. A server that is being switched will start again. To resume, repeat the command.")
@@ -183,7 +183,17 @@ class _Run:
             _complain(f"warning: {warning}")
         return plan.has_work or has_roll
 
-    def _report_failure(self, failure: StoppedError | OSError) -> int:
+    def _is_old_key_rejected(self, plan: Plan) -> bool:
+        """A dry run's part of the last check of a rotation, which a broker with all its files can still fail."""
+        for broker in plan.brokers:
+            try:
+                self._cluster.try_old_key(broker)
+            except (StoppedError, NotYetError) as exc:
+                _complain(str(exc))
+                return False
+        return True
+
+    def _report_failure(self, failure: YaktError | OSError) -> int:
         if isinstance(failure, StoppedError) and failure.server is not None:
             with suppress(StoppedError):  # The failure may be that the host is lost.
                 lines = self._hosts.journal(failure.server).splitlines()

@@ -18,7 +18,7 @@ from yakt.ops.apply.goal import Goal, Release, Server, Setup
 from yakt.ops.apply.plan import Switch
 from yakt.ops.apply.ports import StoppedError
 from yakt.ops.apply.setups import setup_of
-from yakt.ops.apply.ssh import SSH, RootShell, ShellError
+from yakt.ops.apply.ssh import FACT, SSH, RootShell, ShellError
 from yakt.ops.apply.wheels import Wheels
 from yakt.ops.setup.init import broker_files, reserve
 from yakt.ops.setup.init.installation import Role
@@ -203,8 +203,8 @@ def _facts(output: str) -> defaultdict[str, list[str]]:
     """The values by name. Other lines are warnings of ssh or systemd."""
     facts = defaultdict(list)
     for line in output.splitlines():
-        if line.startswith("fact "):
-            name, _, value = line.removeprefix("fact ").partition(" ")
+        if line.startswith(FACT):
+            name, _, value = line.removeprefix(FACT).partition(" ")
             facts[name].append(value)
     return facts
 

@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from yakt.ops.apply.goal import Server, Setup
+from yakt.ops.setup import certs
 from yakt.ops.setup.init import broker_files, pem
 from yakt.ops.setup.init.contents import Files
 from yakt.ops.setup.init.installation import BROKER
@@ -26,6 +27,11 @@ def key_problems(directory: Path, server: Server, setup: Setup, files: Files) ->
     needed = {authority for authority in current if not pem.is_foreign(authority)}
     if not trusted or not needed <= set(trusted) or not removed.isdisjoint(trusted):
         yield f"{place / CA_FILE} does not have the CAs of {ADMIN_DIRECTORY}/{CA_FILE}: run `yakt init DIR --update`"
+        return
+
+    # Without its date, a CA that a rotation has replaced could not be told from a new one.
+    if any(certs.describe(authority) is None for authority in needed):
+        yield f"openssl cannot read {place / CA_FILE}: `openssl x509 -noout -in {place / CA_FILE}` shows why"
         return
 
     # The user's own certificate may be from a CA that only the applications know, or have a password.

@@ -198,10 +198,17 @@ def _lacks_vote(goal: Goal, node: Server, facts: Facts) -> bool:
 def _needs_retirement(goal: Goal, server: Server, facts: Facts, ledger: Ledger) -> bool:
     if (found := facts.found.get(server)) is None:
         return False
-
-    # The host may have gone to another cluster, whose servers have the same ids.
-    settings = found.setup.files.get(server.role.settings, "")
-    if goal.cluster_id not in settings and not ledger.knows(settings):
+    if not _is_of_this_cluster(goal, server, found, ledger):
         return False
     could_run = found.setup.id == server.id and (found.is_running or found.service == Service.ENABLED)
     return could_run or server.role.key(server.id) in found.setup.files
+
+
+def _is_of_this_cluster(goal: Goal, server: Server, found: Found, ledger: Ledger) -> bool:
+    """A host that a server has left may have gone to another cluster, whose servers have the same ids.
+
+    A broker's settings name the cluster only in a comment, which an edit on the host may have removed.
+    """
+    settings = found.setup.files.get(server.role.settings, "")
+    cluster_ids = {directory.meta.get("cluster.id") for directory in found.directories.values() if directory.meta}
+    return goal.cluster_id in settings or goal.cluster_id in cluster_ids or ledger.knows(settings)

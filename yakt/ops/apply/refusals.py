@@ -38,7 +38,7 @@ def _unfit_host(goal: Goal, server: Server, found: Found) -> Iterator[str]:
     if found.lacks:
         yield f"the host lacks {' and '.join(found.lacks)}: see docs/apply.md for what it needs"
     if server.role == NODE and found.release is None and goal.release is None:
-        yield "YAKt is not installed in /opt/yakt: give its wheel with --wheel FILE"
+        yield "YAKt is not installed in /opt/yakt, or only for an earlier Python: give its wheel with --wheel FILE"
     if found.has_stray_process:
         yield (
             f"it runs outside the service {server.role.unit}. On one host at a time, stop that process for good, and "

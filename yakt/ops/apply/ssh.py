@@ -17,13 +17,15 @@ from yakt.errors import YaktError
 
 SSH = ("ssh", "-T", "-oBatchMode=yes", "-oConnectTimeout=10", "-oServerAliveInterval=10")
 """In batch mode, ssh fails where it would ask for a password, or whether to accept an unknown host key."""
+FACT = "fact "
+"""The start of a line of data in a script's output."""
 OUTPUT_BYTES_MAX = 16 << 20
 _QUOTED_MAX = 3000
 _PIECE_BYTES = 64 << 10
 
 
 class ShellError(YaktError):
-    """A script has failed, or the connection has. The message has the end of the output."""
+    """A script has failed, or the connection has. The message has the end of the output, without facts."""
 
 
 class RootShell:
@@ -79,9 +81,9 @@ class RootShell:
         text = received[: end.start() if end else None].decode(errors="replace")
         output = text.rpartition(f"{mark}:\n")[2]  # A banner comes first. An error of ssh comes without any mark.
         if end is None:
-            raise ShellError(output.strip()[-_QUOTED_MAX:] or "the connection was lost")
+            raise ShellError(_messages_in(output) or "the connection was lost")
         if int(end[1]):
-            raise ShellError(output.strip()[-_QUOTED_MAX:] or f"a command has failed with status {int(end[1])}")
+            raise ShellError(_messages_in(output) or f"a command has failed with status {int(end[1])}")
         return output
 
     def _transfer(self, request: bytes, ending: re.Pattern[bytes], timeout_s: float) -> bytearray:
@@ -116,3 +118,9 @@ class RootShell:
             return unsent
         except BrokenPipeError:
             return unsent[:0]  # The output says why ssh has ended.
+
+
+def _messages_in(output: str) -> str:
+    """The end of what a failed script has said. Its facts can be whole files with keys and passwords."""
+    messages = [line for line in output.splitlines() if not line.startswith(FACT)]
+    return "\n".join(messages).strip()[-_QUOTED_MAX:]

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from yakt import __version__
 from yakt.ops.apply.goal import Release
 from yakt.ops.apply.ports import StoppedError
 
@@ -31,7 +32,8 @@ def read_wheels(main: Path) -> Wheels:
     """Raises StoppedError."""
     name = _NAME.fullmatch(main.name)
     if name is None:
-        raise StoppedError(f"--wheel {main} is not a wheel of YAKt: give a file such as yakt-0.9.0-py3-none-any.whl")
+        example = f"yakt-{__version__}-py3-none-any.whl"
+        raise StoppedError(f"--wheel {main} is not a wheel of YAKt: give a file such as {example}")
 
     # `release_in` in scripts/common.sh computes the same from an installed RECORD.
     lines = _dist_info(main, "RECORD").splitlines()

@@ -34,14 +34,19 @@ use_java_of_service() {
     export JAVA_HOME
 }
 
-# The RECORD of the package $2 in the venv $1.
+# The RECORD of the package $2 in the venv $1, for the Python $3 or for any.
 record_of() {
-    find "$1/lib/" -maxdepth 4 -path "*/site-packages/$2-*.dist-info/RECORD" 2> /dev/null | head -n 1
+    find "$1/lib/" -maxdepth 4 -path "*/${3:-*}/site-packages/$2-*.dist-info/RECORD" 2> /dev/null | head -n 1
 }
 
 # The version and the digest of YAKt in the venv $1, as wheels.py computes them; nothing if it has none.
 release_in() {
-    record=$(record_of "$1" yakt)
+    # After an upgrade of the system, a venv's Python can be gone, or be a newer one that does not see its packages.
+    python=$(readlink -e "$1/bin/python") || return 0
+    case ${python##*/} in
+        python3.[0-9][0-9]) record=$(record_of "$1" yakt "${python##*/}") ;;
+        *) record=$(record_of "$1" yakt) ;;
+    esac
     [ -n "$record" ] || return 0
     version=${record##*/yakt-}
     digest=$(grep '^yakt/.*,sha256=' "$record" | grep -v '\.pyc,' | tr -d '\r' | sort | sha256sum)

@@ -1,0 +1,171 @@
+"""The functions of the hosts' scripts, in a temporary directory. Only tests/lifecycle has the real systemctl."""
+
+import getpass
+import re
+import subprocess
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from tests.ops.apply.model import Copy
+from yakt.ops.apply import script_input
+from yakt.ops.apply.plan import Action, Switch
+from yakt.ops.apply.wheels import read_wheels
+from yakt.ops.setup.init.installation import BROKER
+
+pytestmark = pytest.mark.processes
+
+GOAL = Copy(log_dirs="/var/lib/kept").goal()
+ODD = "it's $(a) `b` *"
+# Only root could give files to the service's user.
+_STAND_INS = f"""
+UNIT={getpass.getuser()}
+sync() {{ :; }}
+systemctl() {{
+    case $* in
+        *SubState*) echo "$SUB_STATE" ;;
+        is-enabled*) echo "$ENABLED" ;;
+        show*) ;;
+        *) echo "systemctl $1" ;;
+    esac
+}}
+SUB_STATE=running ENABLED=enabled
+"""
+
+
+def run(script, server=GOAL.brokers[0], inputs=""):
+    """The working directory stands for the host's root directory."""
+    inputs = f"{script_input.for_server(GOAL, server, 'run')}\n{inputs}"
+    inputs = re.sub(r"/(etc|opt|run|var|usr/local)/", rf"{Path.cwd()}\g<0>", inputs)
+    functions = script_input._scripts("common", "inspect", "prepare", "switch")
+    text = "\n".join(["set -e", inputs, *functions, _STAND_INS, f"cd {Path.cwd()}", script])
+    done = subprocess.run(["sh"], input=text, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    return done.stdout.splitlines()
+
+
+def write(path, text="x"):
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_text(text)
+
+
+@pytest.fixture(autouse=True)
+def in_root_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def test_a_process_that_is_starting_or_stopping_is_not_called_down():
+    states = {"dead": "stopped", "failed": "failed", "auto-restart": "failed", "failed-before-auto-restart": "failed"}
+    states |= dict.fromkeys(("running", "start", "start-pre", "stop-sigterm", "reload", "unheard-of"), "running")
+    assert run("\n".join(f"SUB_STATE={state}; process_state" for state in states)) == list(states.values())
+
+
+@pytest.mark.parametrize(
+    ("file", "facts"),
+    [
+        ("orders-12/0.log", ["partitions"]),
+        ("orders-12.5f3a-future/0.log", ["partitions"]),
+        ("lost+found/12", []),
+        ("__cluster_metadata-0/00000000000000000000.log", ["metadata"]),
+        ("__cluster_metadata-0/00000000000000000070-0000000001.checkpoint", ["metadata"]),
+        ("__cluster_metadata-0/00000000000000000000-0000000000.checkpoint", []),
+    ],
+)
+def test_a_directory_has_data_if_it_has_a_partition_a_log_or_a_snapshot(file, facts):
+    write(f"data/{file}")
+    assert [line.split()[1] for line in run("inspect_directory '' data")] == ["inode", *facts]
+
+
+# --- venvs
+
+
+def create_venv(name, version, *, python="python3.11"):
+    """Returns the release as the hosts' scripts must name it."""
+    record = f"yakt/b.py,sha256={version},1\r\nyakt/a.py,sha256=a,1\r\n"
+    by_pip = "../../../bin/yakt,sha256=c,1\r\nyakt/__pycache__/a.pyc,,\r\n"
+    write(f"opt/{name}/lib/python3.11/site-packages/yakt-{version}.dist-info/RECORD", by_pip + record)
+    write(python)
+    Path("opt", name, "bin").mkdir()
+    Path("opt", name, "bin/python").symlink_to(Path(python).absolute())
+
+    with zipfile.ZipFile(f"yakt-{version}-py3-none-any.whl", "w") as wheel:
+        wheel.writestr(f"yakt-{version}.dist-info/RECORD", record)
+        wheel.writestr(f"yakt-{version}.dist-info/METADATA", "")
+    release = read_wheels(Path(wheel.filename)).release
+    return f"{release.version} {release.digest}"
+
+
+def chosen_venv(release):
+    write("run/yakt-apply/stage-run/yakt/node.toml")
+    script = f"choose_venv '{release}' | grep -q . && basename $(readlink $STAGE/venv)"
+    return "".join(run(script, GOAL.nodes[0]))
+
+
+def test_a_venv_is_chosen_by_its_contents_and_not_by_its_name_or_order():
+    releases = {name: create_venv(name, version) for name, version in (("yakt-0.10.0", "0.9.0"), ("yakt-x", "0.10.0"))}
+    assert [chosen_venv(release) for release in releases.values()] == list(releases)
+
+
+def test_an_incomplete_venv_is_deleted():
+    release = create_venv("yakt-1", "0.10.0")
+    write("opt/yakt-1/.incomplete")
+    assert (chosen_venv(release), list(Path("opt").iterdir())) == ("", [])
+
+
+def test_a_venv_without_an_extra_of_the_running_one_is_not_chosen():
+    release = create_venv("yakt-1", "0.10.0")
+    write("opt/yakt/lib/python3.9/site-packages/gssapi-1.dist-info/RECORD")
+    assert chosen_venv(release) == ""
+
+
+def test_a_venv_has_no_release_once_the_system_has_replaced_its_python():
+    copied = create_venv("copied", "0.10.0", python="python")
+    create_venv("newer", "0.10.0", python="python3.13")
+    create_venv("gone", "0.10.0")
+    Path("python3.11").unlink()
+    assert run("for name in newer gone copied; do release_in opt/$name; done") == [copied]
+
+
+# --- a broker's switch
+
+
+def switch_broker(after_staging=":"):
+    broker = GOAL.brokers[0]
+    files = tuple(BROKER.files(broker.id))
+    for path in files:
+        write(f".{path}", "old")
+        write(f"run/yakt-apply/stage-run/kafka/{path.name}", "new")
+    write("var/lib/kept/meta.properties")
+    write(f"var/lib/{ODD}/meta.properties")
+    write("opt/kafka/bin/kafka-server-start.sh")
+
+    switch = Switch(server=broker, action=Action.RESTART, files=files, dropped_directories=(f"/var/lib/{ODD}",))
+    staging = "installed_digests > $STAGE/installed; service_state > $STAGE/service"
+    return run(f"{staging}\n{after_staging}\nswitch", broker, script_input.for_switch(GOAL, switch))
+
+
+def test_a_switch_keeps_the_old_settings_but_no_old_key():
+    assert switch_broker() == ["systemctl stop", "systemctl daemon-reload", "systemctl reset-failed", "systemctl start"]
+    installed = {path.name: path.read_text() for path in Path("etc/kafka").iterdir()}
+    assert installed == {
+        "server.properties": "new",
+        "server.properties~": "old",
+        "ca.pem": "new",
+        "broker11.pem": "new",
+    }
+
+
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        ("echo edit >> etc/kafka/server.properties", "a file has changed on the host"),
+        ("ENABLED=disabled", "was disabled"),
+        ("ENABLED=masked", "was masked"),
+        ("rm var/lib/kept/meta.properties", "kept has lost its meta.properties"),
+        ("(set +f; cd var/lib/it*; mkdir orders-0)", f"{ODD} has gained partitions"),
+    ],
+)
+def test_a_switch_stops_no_server_whose_host_has_changed_since_the_plan(change, words):
+    [printed] = switch_broker(change)
+    assert words in printed
+    assert Path("etc/kafka/ca.pem").read_text() == "old"
