@@ -47,7 +47,12 @@ PARTS = {
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
     "kubernetes": ("tests/machines/kubernetes/",),
     "disks": ("tests/lifecycle/test_full_disks.py",),
-    "apply": ("tests/ops/apply/", "tests/lifecycle/test_apply.py", "tests/lifecycle/test_printed_steps.py"),
+    "apply": (
+        "tests/ops/apply/",
+        "tests/lifecycle/test_apply.py",
+        "tests/lifecycle/test_kerberos.py",
+        "tests/lifecycle/test_printed_steps.py",
+    ),
     "lifecycle": ("tests/lifecycle/",),
     "machines": ("tests/machines/",),
 }

@@ -15,6 +15,7 @@ from yakt.lab.dev.releases import find_release
 BROKER = "/opt/kafka/bin/kafka-server-start.sh /etc/kafka/server.properties"
 RUN_MODULE = f"/usr/bin/env PYTHONPATH={SOURCES}:/srv/packages /usr/bin/python3 -m"
 APPLICATION = f"{RUN_MODULE} tests.lifecycle.application"
+DEAD_INDEX = "http://admin:1/simple"
 _YAKT = "#!/opt/yakt/bin/python\nfrom yakt.cli import main\nraise SystemExit(main())\n"
 
 
@@ -26,6 +27,12 @@ def install_yakt(admin, wheel=None):
     else:
         admin.sudo(f"cd /opt/yakt/lib/*/site-packages; echo {SOURCES} > checkout.pth")
         _write_program(admin, "/opt/yakt/bin/yakt", _YAKT)
+
+
+def hide_packages(host):
+    """Give the host plain venvs, without the tests' packages, and a pip whose index does not answer."""
+    host.sudo("rm /usr/local/bin/python3; umount /srv/packages")
+    host.sudo("cat > /etc/pip.conf", input=f"[global]\nindex-url = {DEAD_INDEX}\nlog = /var/tmp/pip.log\n")
 
 
 def bring_wheels(host):

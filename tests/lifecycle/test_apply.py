@@ -3,6 +3,7 @@
 import faulthandler
 import re
 import subprocess
+import sys
 import time
 
 import pexpect.popen_spawn
@@ -11,6 +12,8 @@ import pytest
 from tests.kafka.lab.releases import NEWEST
 from tests.lifecycle import software, tasks
 from tests.lifecycle.cluster import BROKERS, WAIT_S, Cluster
+from tests.machines import host as machine
+from tests.support import manual
 from tests.support.polling import eventually
 
 pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.before_release]
@@ -125,6 +128,13 @@ def check_release_by_hand(cluster):
     assert "Requirement already satisfied: gssapi" in host.sudo("cat /var/tmp/pip.log")
 
 
+def check_newer_python(cluster):
+    """After an upgrade of the system, the venv has its packages where only the earlier Python would look."""
+    cluster.hosts["n2"].sudo("systemctl stop yakt; mv /opt/yakt/lib/python3.* /opt/yakt/lib/python3.10")
+    assert "only for an earlier Python: give its wheel" in cluster.operator.apply(status=1)
+    assert restarted(cluster.operator.change("operations.md", "Rolling upgrade")) == ["n2"]
+
+
 CHECKS = (
     check_question_and_locks,
     check_edit_on_a_host,
@@ -134,6 +144,7 @@ CHECKS = (
     check_switch_outlives_the_command,
     check_disabled_service_and_reboot,
     check_release_by_hand,
+    check_newer_python,
 )
 
 
@@ -179,5 +190,54 @@ def test_a_broker_without_java_or_with_its_own_trust_store_is_noticed(hosts, new
     operator.change_by("yakt init cluster --rotate-ca issue\nyakt apply cluster", options=options)
     operator.type("yakt init cluster --rotate-ca finish")
     assert "still accepts a key from the old CA" in operator.apply(options, status=5)
+    assert "still accepts a key from the old CA" in operator.apply("--dry-run", status=5)
     host.sudo("cp -p /etc/kafka/{ca,own}.pem; systemctl stop kafka")
     operator.apply(options)
+
+
+def test_hosts_without_an_index_install_the_wheels_of_the_dependencies(hosts, new_wheel):
+    build, install, *_ = manual.scripts("install.md", "Hosts without internet access")
+    machine.run("sh", "-ec", build.replace("python3", sys.executable), cwd=new_wheel.sources)
+    machine.run("install", "-m", "644", *new_wheel.sources.glob("dist/*.whl"), hosts.shared)
+    cluster = Cluster(hosts, has_brokers=False)
+    node, laptop = hosts.boot("n1", "shop")
+    for host in (node, laptop):
+        software.hide_packages(host)
+
+    laptop.run("mkdir dist; cp /mnt/*.whl dist; python3 -m venv venv")
+    laptop.run(f". venv/bin/activate\n{install.replace('VERSION', new_wheel.version)}")
+    assert new_wheel.version in laptop.run("venv/bin/yakt --version")
+
+    tasks.use_apply(cluster, new_wheel)
+    cluster.operator.type("yakt init cluster --hosts n1 --brokers b1,b2,b3 --release-version 4.4", after="")
+    option = f"--wheel dist/{new_wheel.file.name}"
+    cluster.admin.run("mv dist/sortedcontainers-*.whl .")  # Only Trio needs it.
+    printed = cluster.operator.apply(option, status=1)
+    assert re.search(r"(?s)sortedcontainers.*needs the wheels for yakt\[http,shell\]", printed)
+
+    cluster.admin.run("mv sortedcontainers-*.whl dist")
+    cluster.operator.apply(option)
+    assert new_wheel.version in cluster.ask("hello")
+    assert len(node.run("ls -d /opt/yakt-*").split()) == 1  # The failed installation is gone.
+    assert software.DEAD_INDEX not in re.sub("Ignoring indexes: .*", "", node.sudo("cat /var/tmp/pip.log"))
+
+
+def test_a_voter_whose_directory_is_a_mount_point_is_replaced_after_moving_its_contents(hosts, new_wheel):
+    directory = "/var/lib/yakt/data/node3"
+    host = hosts["n3"]
+    host.add_volume(directory, mebibytes=1024)
+    host.sudo(f"mkdir -m 700 {directory}/lost+found")
+    cluster = Cluster(hosts, has_brokers=False)
+    tasks.set_up_by_apply(cluster, new_wheel)
+    [old_id] = host.sudo(f"sed -n s/^directory.id=//p {directory}/meta.properties").split()
+    assert old_id in cluster.ask("quorum show")
+
+    move, _ = manual.scripts("operations.md", "Replace a lost or corrupt disk")
+    assert "Device or resource busy" in host.run(move, check=False)
+    host.sudo(f"mkdir /srv/old; mv {directory}/* /srv/old")
+    assert "give --empty-disk n3" in cluster.operator.apply(status=1)
+    cluster.operator.change("operations.md", "Replace a lost or corrupt disk", 1)
+
+    cluster.wait_until_well()
+    assert old_id not in cluster.ask("quorum show")
+    host.sudo(f"mountpoint {directory}; ls {directory}/meta.properties {directory}/yakt-reserve")

@@ -11,7 +11,7 @@ import pytest
 from tests.machines import host
 from tests.support.releases import SOURCES, run_release
 
-_NEEDED = ("yakt", "docs", "tools", "pyproject.toml", "README.md", "LICENSE")
+_NEEDED = ("yakt", "docs", "tools", "pyproject.toml", "README.md", "CHANGELOG.md", "LICENSE")
 
 
 class Wheel(NamedTuple):
