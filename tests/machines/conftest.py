@@ -8,6 +8,7 @@ import pytest
 from tests.machines import installing, migrating, wheels
 from tests.machines.cluster import booted_cluster
 from tests.machines.image import KERNEL
+from tests.support.releases import RELEASES
 from yakt.errors import ConfigError
 from yakt.lab.dev.releases import DEFAULT, find_release
 
@@ -43,6 +44,12 @@ def new_wheel(tmp_path_factory, shared):
 
 @pytest.fixture(scope="session")
 def old_wheel(tmp_path_factory, shared):
+    """The latest release."""
+    return wheels.of_release(RELEASES[-1], tmp_path_factory.mktemp("sources"), shared)
+
+
+@pytest.fixture(scope="session")
+def wheel_of_0_8(tmp_path_factory, shared):
     return wheels.of_release(RELEASE_0_8, tmp_path_factory.mktemp("sources"), shared)
 
 
@@ -69,9 +76,9 @@ def installed(machines, new_wheel):
 
 
 @pytest.fixture(scope="class")
-def installed_by_old_steps(machines, old_wheel, new_wheel):
+def installed_by_old_steps(machines, wheel_of_0_8, new_wheel):
     machines.install_disks("/var/lib/yakt", "/var/lib/yakt", "/var/lib/yakt")
-    installing.follow_init(machines, printed_by=old_wheel, wheel=new_wheel)
+    installing.follow_init(machines, printed_by=wheel_of_0_8, wheel=new_wheel)
     return _in_use(machines)
 
 
@@ -84,11 +91,15 @@ def of_old_release(machines, old_wheel):
 
 @pytest.fixture(scope="class")
 def upgraded(of_old_release, new_wheel):
-    """Before the upgrade, the operator has edited the unit, and added a drop-in."""
+    """Before the upgrade, the operator has edited the unit, and added a drop-in.
+
+    Without the directory that `yakt init` has put into its unit, the third node needs the manual's drop-in too.
+    """
     cluster = of_old_release
     cluster.run("""
         cd /etc/systemd/system
         sed -i 's|^# ReadWritePaths=.*|ReadWritePaths=/srv|' yakt.service
+        sed -i 's|^RequiresMountsFor=.*|RequiresMountsFor=/var/lib/yakt/data|' yakt.service
         mkdir yakt.service.d
         printf '[Service]\\nLimitNOFILE=70000\\n' > yakt.service.d/override.conf""")
     installing.require_mount(cluster.disks[2])

@@ -52,10 +52,14 @@ class Kubernetes:
         with_dns = ("unshare", "--mount", "sh", "-ec", 'mount --bind ~/resolv.conf /etc/resolv.conf; exec "$@"', "-")
         return self.network.command("env", "-i", *variables, *with_dns, *WITH_THE_TEST, *words)
 
-    def run(self, script, directory=None, **options):
+    def run(self, script, directory=None, interrupt_when=None, **options):
         """Run a script until one of its commands fails. The test's output shows it, with what it has printed."""
         print(time.strftime("%X $"), script.strip(), flush=True)
-        output = host.run(*self.command("bash", "-eo", "pipefail", "-c", script), cwd=directory, **options)
+        words = self.command("bash", "-eo", "pipefail", "-c", script)
+        if interrupt_when is None:
+            output = host.run(*words, cwd=directory, **options)
+        else:
+            output = host.run_or_interrupt(words, interrupt_when, cwd=directory)
         print(output, end="", flush=True)
         return output
 

@@ -1,4 +1,4 @@
-"""One Kubernetes cluster, which has the images of the working tree and of 0.8.0."""
+"""One Kubernetes cluster, which has the images of the working tree and of the latest release."""
 
 import tempfile
 from pathlib import Path

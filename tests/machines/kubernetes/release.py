@@ -1,5 +1,7 @@
 """The release `yakt`, whose operator types the scripts of docs/kubernetes.md."""
 
+import re
+
 import yaml
 
 from tests.machines.kubernetes.images import REGISTRY
@@ -7,6 +9,7 @@ from tests.support import manual
 from yakt.ops.setup.certs import make_authority, make_certificates
 
 PAGE = "kubernetes.md"
+_NODES = 3
 _ADMIN_PASSWORD = {"name": "YAKT_PASSWORD", "valueFrom": {"secretKeyRef": {"name": "yakt-admin", "key": "password"}}}
 """No terminal answers the prompts of `kubectl exec -it`."""
 
@@ -55,7 +58,22 @@ class Release:
             script = script.replace(placeholder, text)
         if self.is_production:
             script = script.replace("-f yakt.yaml", "-f tools/chart/values-production.yaml -f yakt.yaml")
-        return self.run(script)
+        before, *rest = re.split(r"(?m)^(kubectl delete pod .*)\n", script, maxsplit=1)
+        printed = self.run(before)
+        if rest:
+            deletion, after = rest
+            printed += self.delete_pods(deletion) + self.run(after)
+        return printed
+
+    def delete_pods(self, command):
+        """Delete all nodes' pods. As the manual says, interrupt the command if it still waits when the new pods run."""
+        old = {pod["metadata"]["uid"] for pod in self.pods()}
+
+        def is_new_and_running(pod):
+            is_old = pod["metadata"]["uid"] in old or "deletionTimestamp" in pod["metadata"]
+            return not is_old and pod["status"]["phase"] == "Running"
+
+        return self.run(command, interrupt_when=lambda: sum(map(is_new_and_running, self.pods())) == _NODES)
 
     def run(self, script, **options):
         return self.kubernetes.run(script, directory=self.directory, **options)
@@ -66,7 +84,7 @@ class Release:
     def pods(self):
         """The nodes' pods, by ascending id."""
         pods = self.kubernetes.get("pods")
-        return [pod for pod in pods if pod["metadata"]["labels"]["app.kubernetes.io/component"] == "node"]
+        return [pod for pod in pods if pod["metadata"]["labels"].get("app.kubernetes.io/component") == "node"]
 
     def remove(self):
         """Show the logs, and delete everything."""

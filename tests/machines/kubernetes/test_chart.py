@@ -35,7 +35,7 @@ def test_a_broker_keeps_its_records_through_an_upgrade_a_renewal_and_the_loss_of
 ):
     release.is_production = True
     release.check_out(old_wheel)
-    release.set(releaseVersion="3.9")
+    release.set(releaseVersion="3.9", separateMachines=False)  # There is only one machine.
     release.follow("Install", 1)
 
     with running_broker(release, kafka) as broker:
@@ -70,7 +70,7 @@ def back_up(release):
 
 def upgrade(release, wheel):
     release.check_out(wheel)
-    release.set(allowBootstrap=False)
+    release.set(allowBootstrap=False, separateMachines=True)
     assert "separateMachines does not apply yet" in release.follow("Upgrade, or change a setting", 0)
 
     pods = release.pods()
@@ -102,8 +102,8 @@ def renew_certificate(release):
 
 def lose_all_volumes(release):
     """Kubernetes starts the nodes on empty volumes, while the broker keeps asking them."""
-    # kubectl could wait for ever, because a new pod gets the same name.
-    release.run("kubectl delete pvc data-yakt-{0,1,2} --wait=false; kubectl delete pod yakt-{0,1,2} --wait=false")
+    release.run("kubectl delete pvc data-yakt-{0,1,2} --wait=false")
+    release.delete_pods("kubectl delete pod yakt-{0,1,2}")
     logs = "for id in 0 1 2; do kubectl logs yakt-$id | grep -c code=log_missing; done"
     wait_for(lambda: release.run(logs, check=False), lambda counts: re.match(r"([1-9]\d*\n){3}", counts))
     assert "timed out" in release.run("kubectl wait pod/yakt-0 --for=condition=Ready --timeout 30s", check=False)
