@@ -88,3 +88,31 @@ def test_a_broker_is_suspected_again_when_a_foreign_log_returns(shown):
     assert not logs.suspects(11)
     logs.on_refused(BROKER, shown, 60)
     assert logs.suspects(11)
+
+
+@pytest.fixture
+def unregistered():
+    """The memory after a reported broker has registered again, at offset 70, and was unregistered."""
+    registrations = {}
+    logs = ForeignLogs(registrations.get, lambda: None, size_max=2)
+    logs.on_report(2, ForeignLogsReport(3, 77, (ENTRY,)))
+    logs.merge_reports({3: 77})
+    registrations[11] = 70
+    logs.remove_ended()
+    registrations.clear()
+    return logs
+
+
+def test_an_ended_entry_stays_so_but_the_broker_can_get_a_new_one(unregistered):
+    unregistered.add([ENTRY])
+    assert not unregistered.entries()
+    unregistered.on_refused(BROKER, END, 71)
+    assert unregistered.recognizes(BROKER, END)
+
+
+def test_a_snapshot_revives_no_ended_entry_and_leaves_no_offset_of_the_former_log(unregistered):
+    unregistered.on_log_replaced()
+    unregistered.merge_reports({3: 77})
+    assert not unregistered.entries()
+    unregistered.on_refused(BROKER, END, 60)
+    assert unregistered.recognizes(BROKER, END)

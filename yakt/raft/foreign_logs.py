@@ -7,6 +7,8 @@ prefix. Only the memory of an earlier fetch then keeps it out. These are the rul
 - An entry ends when a broker with its id registers *again*. An earlier registration proves nothing, because an old copy
   of the nodes' directories has it too. A refused broker cannot register. A registration from another disk counts,
   because a registration does not name the directory of a separate `metadata.log.dir`.
+- An entry that has ended stays so if the broker is then unregistered, although a node that was down still reports it.
+  Only a running node knows that, because the metadata keeps no trace of such a broker.
 - The nodes report their entries to one another, because the next leader may never have seen the broker.
 - A log is foreign only to one history. While the real disks are brought back one by one, a node on an old copy reports
   the real cluster's own brokers. So a report counts only once this log has the epoch in which the sender's log ends,
@@ -56,10 +58,16 @@ class ForeignLogs:
     _entries: dict[ReplicaKey, ForeignLog] = attrs.Factory(dict)
     _with_other_log: set[ReplicaKey] = attrs.Factory(set)
     """The brokers that have an entry, but whose last fetch at this node has shown a log that fits."""
+    _ended_at: dict[NodeId, int] = attrs.Factory(dict)
+    """By broker id, the offset of the last registration that has ended an entry; the oldest first."""
     _reports: dict[NodeId, ForeignLogsReport] = attrs.Factory(dict)
     """The last report of each node."""
     _unmerged: set[NodeId] = attrs.Factory(set)
     """The nodes whose reports do not count yet."""
+
+    @property
+    def is_empty(self) -> bool:
+        return not self._entries
 
     def entries(self) -> tuple[ForeignLog, ...]:
         """What is stored and reported."""
@@ -85,10 +93,14 @@ class ForeignLogs:
         return any(entry.found_at is not None and offset < entry.found_at for entry in self._entries.values())
 
     def _has_ended(self, entry: ForeignLog) -> bool:
-        registered_at = self._registered_at(entry.broker.id)
+        registered_at = self._last_registered_at(entry.broker.id)
         # A registration that both histories share lies before the end of either.
         found_at = entry.end.offset if entry.found_at is None else entry.found_at
         return registered_at is not None and registered_at >= found_at
+
+    def _last_registered_at(self, broker_id: NodeId) -> int | None:
+        registered_at = self._registered_at(broker_id)
+        return self._ended_at.get(broker_id) if registered_at is None else registered_at
 
     def _may_have_healthy_log(self, entry: ForeignLog) -> bool:
         """Whether a shorter log with the same replica key is likely to be of this cluster."""
@@ -116,7 +128,13 @@ class ForeignLogs:
     def on_log_replaced(self) -> None:
         """This node gives up its log for a leader's. The reports of the nodes that share the new log count again."""
         self._remove(self.entries())
+
+        # A node without entries sends no report, so its last one can still have those that have ended since.
+        for sender, report in self._reports.items():
+            lasting = tuple(log for log in report.logs if not self._has_ended(log))
+            self._reports[sender] = ForeignLogsReport(report.epoch, report.mark, lasting)
         self._unmerged = set(self._reports)
+        self._ended_at.clear()  # In another history, these offsets would end the wrong entries.
 
     # --- What the other nodes report
 
@@ -154,8 +172,17 @@ class ForeignLogs:
             self._remove(oldest_first[: -self._size_max])
 
     def remove_ended(self) -> None:
-        """Drop the entries of the brokers that have registered again, or unregistering one would revive its entry."""
-        self._remove([entry for entry in self._entries.values() if self._has_ended(entry)])
+        """Drop the entries of the brokers that have registered again. Call this before one can be unregistered."""
+        ended = [entry for entry in self._entries.values() if self._has_ended(entry)]
+        self._remove(ended)
+
+        for broker_id in {entry.broker.id for entry in ended}:
+            registered_at = self._last_registered_at(broker_id)
+            assert registered_at is not None
+            self._ended_at.pop(broker_id, None)
+            self._ended_at[broker_id] = registered_at
+        while len(self._ended_at) > self._size_max:
+            del self._ended_at[next(iter(self._ended_at))]
 
     def _remove(self, entries: Iterable[ForeignLog]) -> None:
         for entry in entries:

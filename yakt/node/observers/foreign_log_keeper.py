@@ -35,6 +35,7 @@ class ForeignLogKeeper:
         self._driver = driver
         self._file = file
         self._in_thread = in_thread
+        self._applied_end = 0
         self._needs_saving = trio.Event()
         self._needs_sending = trio.Event()
         self._log_limiter = LogLimiter()
@@ -59,6 +60,20 @@ class ForeignLogKeeper:
         """Take the report of another node."""
         self._logs.on_report(sender, report)
         self._logs.merge_reports(self._driver.core.quorum.log.marks)
+
+    def note_applied(self) -> None:
+        """A batch was replayed. It may have a registration that the next batch already removes."""
+        image = self._driver.loader.image
+        since = self._applied_end
+        self._applied_end = image.end_offset
+        if self._logs.is_empty:
+            return
+
+        # The entries of leftovers stay for good, and checking a thousand would add a millisecond to every write.
+        recent = image.recent_changes
+        are_changes_known = recent.recording and since >= recent.start_offset
+        if not are_changes_known or any(change.kind == "broker" for change in recent.since(since)):
+            self._logs.remove_ended()
 
     def send_soon(self) -> None:
         """Repeat the report now, because a node has connected or become the leader."""
