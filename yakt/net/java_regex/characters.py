@@ -124,7 +124,7 @@ def _read_character(reader: Reader) -> str:
         return _CONTROLS[found[1]]
     if found := reader.take(r"\\N\{([^}]*)\}"):
         try:
-            [character] = unicodedata.lookup(found[1].strip())
+            [character] = list(unicodedata.lookup(found[1].strip()))
         except (KeyError, ValueError):  # Unlike Java, Python also knows the names of sequences.
             raise NoTranslationError(f"{found[0][:80]} is not known") from None
         return character
