@@ -17,7 +17,7 @@ from yakt.net.address import Address
 from yakt.ops.brokers import defaults
 from yakt.ops.brokers.admin import log_dir_of
 from yakt.ops.brokers.broker_links import BrokerLinks
-from yakt.ops.brokers.description import AUTHORIZER, Description, Inspection
+from yakt.ops.brokers.description import AUTHORIZER, Description, Doubt, Inspection
 from yakt.ops.brokers.disk_findings import full_directories
 from yakt.ops.brokers.liveness import ask_briefly, ask_each, check_error
 
@@ -70,8 +70,7 @@ class _Inspector:
         resource = configs.DescribeConfigsResource(BROKER_CONFIG, str(broker_id), (*defaults.KEYS, AUTHORIZER))
         request = configs.DescribeConfigsRequest((resource,))
         response = await ask_briefly(self._links, address, apis.DESCRIBE_CONFIGS, request)
-        if (validity := self._links.certificate_at(address)) is not None:
-            self.found.certificates[broker_id] = validity
+        self._read_certificate(broker_id, address)
 
         reported = {}
         for result in response.results:
@@ -82,6 +81,16 @@ class _Inspector:
         if reported.keys().isdisjoint(RETENTION_MS.keys):
             raise KafkaRefusalError(f"broker {broker_id} does not report its retention: compare the brokers' files")
         self.found.configs[broker_id] = reported
+
+    def _read_certificate(self, broker_id: int, address: Address) -> None:
+        """A certificate that cannot be decoded leaves a doubt of its own, so that the settings are still compared."""
+        try:
+            validity = self._links.certificate_at(address)
+        except KafkaRefusalError as exc:
+            self.found.doubts.append(Doubt(str(exc), is_lasting=True))
+            return
+        if validity is not None:
+            self.found.certificates[broker_id] = validity
 
     async def read_volumes(self, broker_id: int, address: Address) -> None:
         directories = list(map(log_dir_of, await self._log_dirs(address, with_replicas=False)))

@@ -1,0 +1,42 @@
+"""What CHECK learns from each broker does not depend on whether its other questions were answered."""
+
+from yakt.kafka import apis
+from yakt.kafka.client import KafkaRefusalError
+from yakt.kafka.messages import configs, replicas
+from yakt.metadata.certificates import Validity
+from yakt.net.address import Address
+from yakt.ops.brokers.inspection import inspect_brokers
+
+BROKERS = {11: Address("b1", 9092)}
+CLUSTER_AUTHORIZATION_FAILED = 31
+
+
+class Links:
+    def __init__(self, certificate, error_code=0):
+        self._certificate = certificate
+        self._error_code = error_code
+
+    async def ask_at(self, address, api, request):
+        if api is apis.DESCRIBE_CONFIGS:
+            retention = configs.DescribedConfig(name="log.retention.ms", value="-1")
+            result = configs.DescribeConfigsResult(self._error_code, configs=(retention,))
+            return configs.DescribeConfigsResponse(results=(result,))
+        directory = replicas.DescribeLogDirsResult(log_dir="/data", total_bytes=100, usable_bytes=90)
+        return replicas.DescribeLogDirsResponse(results=(directory,))
+
+    def certificate_at(self, address):
+        if isinstance(self._certificate, Exception):
+            raise self._certificate
+        return self._certificate
+
+
+async def test_the_settings_of_a_broker_with_an_undecodable_certificate_are_still_compared():
+    found = await inspect_brokers(Links(KafkaRefusalError("cannot decode")), BROKERS, 3)
+    assert found.configs[11]["log.retention.ms"].value == "-1"
+    assert [doubt.text for doubt in found.doubts] == ["cannot decode"]
+
+
+async def test_the_certificate_is_checked_without_the_permission_to_read_settings():
+    found = await inspect_brokers(Links(Validity(0, 1), CLUSTER_AUTHORIZATION_FAILED), BROKERS, 3)
+    assert found.certificates == {11: Validity(0, 1)}
+    assert [doubt.is_denial for doubt in found.doubts] == [True]
