@@ -1,12 +1,14 @@
 """Brokers that are added, get another name, or move to another host."""
 
+import json
 import re
 import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 
-from tests.support.init_directories import ADMIN, CLUSTER, check_files_agree, edit, files, init, names, refused
+from tests.support.init_directories import ADMIN, CLUSTER, check_files_agree, edit, files, init, names, refused, yakt
 from yakt.storage.properties import read_properties
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("in_cluster")]
@@ -172,3 +174,57 @@ def test_a_move_without_a_usable_ca_waits_for_the_rotation():
     init("--rotate-ca issue")
     edit("admin/init.toml", "13@b3", "13@b5")
     assert "moves from b3 to b5" in init("--update")
+
+
+def test_a_new_broker_does_not_inherit_another_ca_of_yakts():
+    yakt("certs new replaced --user thief")
+    append(BROKERS, Path("replaced/ca.pem").read_text(), "ca.pem")
+    assert "add them to b4/ca.pem if clients need them" in init("--add-brokers b4")
+    assert files()["b4/ca.pem"] == files()["admin/ca.pem"]
+
+
+def test_a_move_deletes_nothing_that_the_user_has_written():
+    own = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=corp -keyout - -out -"
+    store = subprocess.run(own.split(), check=True, capture_output=True).stdout
+    (CLUSTER / "b3/broker13.pem").write_bytes(store)
+    append(["b3"], "broker.rack=cellar")
+    settings = files()["b3/server.properties"]
+    edit("admin/init.toml", "13@b3", "13@b5")
+
+    said = init("--update")
+    assert "b3/broker13.pem is from another CA: put one for the new host into b5" in said
+    assert "set broker.rack to the rack of b5" in said
+    assert files()["b3/broker13.pem"] == store
+    assert settings in files(ADMIN / "retired").values()
+
+
+def test_the_administrators_certificate_from_another_ca_is_not_replaced_for_a_new_name():
+    own = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=corp -keyout broker12.key -out broker12.pem"
+    subprocess.run(own.split(), cwd=ADMIN, check=True, capture_output=True)
+    before = files()["admin/broker12.pem"]
+    assert "broker12.pem is from another CA, and is not for b2" in init("--update")
+    assert files()["admin/broker12.pem"] == before
+
+
+def test_without_a_record_the_user_says_which_of_two_files_moves():
+    shutil.copytree(CLUSTER / "b3", CLUSTER / "b3.bak")
+    (ADMIN / ".init-record").unlink()
+    edit("admin/init.toml", "13@b3", "13@b5")
+    assert "keep only the file of the host that the broker now leaves" in refused("--update")
+    shutil.rmtree(CLUSTER / "b3.bak")
+    assert "moves from b3 to b5" in init("--update")
+
+
+def test_the_file_that_a_move_by_0_9_0_has_left_behind_is_named_until_it_is_deleted():
+    append(["b3"], "log.retention.hours=-1")
+    record = json.loads((ADMIN / ".init-record").read_text())
+    unedited = record["derived"]["b3/server.properties"].replace("b3", "b5")
+    record["derived"]["b5/server.properties"] = unedited
+    (ADMIN / ".init-record").write_text(json.dumps(record))
+    (CLUSTER / "b5").mkdir()
+    (CLUSTER / "b5/server.properties").write_text(unedited)
+    edit("admin/init.toml", "13@b3", "13@b5")
+
+    assert "b3/server.properties is an earlier file of broker 13. Copy its edits" in init("--update")
+    (CLUSTER / "b3/server.properties").unlink()
+    assert init("--update") == UNCHANGED

@@ -94,6 +94,7 @@ def test_the_printed_commands_install_each_file_where_the_settings_expect_it(cap
     printed = [line.strip() for line in capsys.readouterr().out.splitlines()]
     manual = blocks("operations.md", "sh", "Start the servers")[0].replace("VERSION", __version__)
     assert {line.partition("   #")[0] for line in manual.splitlines()} < set(printed)
+    assert not any("yakt-machine" in line for line in printed)  # With that record, a node would never bootstrap.
 
     commands = [shlex.split(line) for line in printed if "install -D" in line]
     sources = {"yakt": "h1", "kafka": "h1", "prometheus": "admin", "USER": "clients/shop"}

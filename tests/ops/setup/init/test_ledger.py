@@ -100,3 +100,11 @@ def test_a_rotation_after_the_loss_of_admin_uses_the_key_of_a_broker():
     init("--rotate-ca issue")
     assert read_directory(CLUSTER.absolute()).login.name == "admin.pem"
     assert "b3:9092 -cert cluster/admin/rotation/old-admin.pem" in init("--rotate-ca finish")
+
+
+def test_the_ledger_knows_the_keys_from_before_and_after_a_task():
+    certificate = CLUSTER / "n2/node2.pem"
+    (ADMIN / ".applied").unlink(missing_ok=True)
+    before = certificate.read_text()
+    init("--renew")
+    assert [ledger.load(CLUSTER).knows(text) for text in (before, certificate.read_text(), "")] == [True, True, False]

@@ -1,7 +1,9 @@
 """An administrator's directory from a backup: which commands refuse it, and how the user goes on."""
 
+import json
 import re
 import shutil
+import subprocess
 from contextlib import chdir
 from pathlib import Path
 
@@ -149,6 +151,16 @@ def test_a_rotation_replaces_lost_keys_although_a_removed_node_has_an_older_ca(s
         path.unlink()
     init("--rotate-ca trust")
     assert not is_trusted(history / "none/admin/admin.pem", ADMIN / "ca.pem")
+
+
+@pytest.mark.parametrize(
+    ("accepted", "passes"), [("*/admin.pem", True), ("*.pem", False), ("*/old-admin.pem", False), ("nothing", False)]
+)
+def test_the_last_stage_waits_until_a_broker_accepts_the_new_key_and_only_that(history, accepted, passes):
+    steps = json.loads((history / "finish" / journal.RECORD).read_text())["steps"]
+    [probe] = [line for line in steps.splitlines() if "s_client" in line and "b2:" in line]
+    broker = f'openssl() {{ case "$*" in {accepted}) true;; *) false;; esac; }}; sleep() {{ exit 1; }}'
+    assert (subprocess.run(["sh", "-c", f"{broker}; {probe}"], check=False).returncode == 0) == passes
 
 
 @pytest.mark.usefixtures("in_cluster")
