@@ -43,7 +43,7 @@ def settings_in(text: str) -> dict[str, Any]:
 def inherit_addresses(node: Server, unedited: str, others: Sequence[OtherNode]) -> dict[str, str]:
     """The values of `listen` and `advertised` for each listener on which the others agree, by `TABLE.KEY`."""
     defaults = settings_in(unedited)
-    addresses = {}
+    addresses: dict[str, str] = {}
     for listener in NODE_PORTS:
         keys = (f"{listener}.listen", f"{listener}.advertised")
         pairs = {tuple(_suggestion(node, defaults, other, key) for key in keys) for other in others}
