@@ -170,13 +170,18 @@ def test_two_commands_set_up_hosts_with_a_node_and_a_broker_each(hosts, new_whee
     assert "count=3" in cluster.ask("broker list fenced=false")
 
 
-def test_a_broker_without_java_or_with_its_own_trust_store_is_noticed(hosts, new_wheel):
+def test_a_broker_without_java_or_with_its_own_settings_or_trust_store_is_noticed(hosts, new_wheel):
     cluster = Cluster(hosts, has_brokers=True)
     operator, host = cluster.operator, hosts["b1"]
     software.install_kafka(host, software.find_kafka(NEWEST))
     tasks.use_apply(cluster, new_wheel)
     operator.type("yakt init cluster --hosts b1 --brokers b1 --release-version 4.4", after="")
     options = f"--wheel dist/{new_wheel.file.name} -- --canary 0"
+
+    host.add_service("kafka", software.BROKER.replace("/etc/kafka", "/opt/kafka/config"))
+    host.sudo("systemctl enable kafka")
+    assert "instead of /opt/kafka/config/server.properties" in operator.apply(options, status=1)
+    software.add_kafka_service(host)
 
     host.sudo("sed -i.good s,/java,/no-java, /opt/kafka/bin/kafka-storage.sh")
     assert "install Java" in operator.apply(options, status=1)

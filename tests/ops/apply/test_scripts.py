@@ -25,6 +25,7 @@ sync() {{ :; }}
 systemctl() {{
     case $* in
         *SubState*) echo "$SUB_STATE" ;;
+        *ExecStart*) echo "{{ path=/bin/sh ; argv[]=$EXEC_START ; ignore_errors=no }}" ;;
         is-enabled*) echo "$ENABLED" ;;
         show*) ;;
         *) echo "systemctl $1" ;;
@@ -74,6 +75,22 @@ def test_a_process_that_is_starting_or_stopping_is_not_called_down():
 def test_a_directory_has_data_if_it_has_a_partition_a_log_or_a_snapshot(file, facts):
     write(f"data/{file}")
     assert [line.split()[1] for line in run("inspect_directory '' data")] == ["inode", *facts]
+
+
+@pytest.mark.parametrize(
+    ("command", "is_wrong"),
+    [
+        ("kafka-server-start.sh $SETTINGS --override a=/b", False),
+        ("kafka-server-start.sh $PWD/link", False),
+        ("kafka-server-start.sh /etc/\\$VARIABLE", False),
+        ("wrapper /log4j.properties", False),
+        ("/bin/sh -c bin/kafka-server-start.sh /other > log", True),
+        ("kafka-server-start -daemon /other", True),
+    ],
+)
+def test_a_service_that_is_known_to_read_other_settings_is_reported(command, is_wrong):
+    printed = run(f'ln -s $SETTINGS link; EXEC_START="{command}"; inspect_broker')
+    assert [line.partition(" instead of ")[2] for line in printed if "a service" in line] == ["/other"] * is_wrong
 
 
 # --- venvs

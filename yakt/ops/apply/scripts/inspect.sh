@@ -35,6 +35,17 @@ inspect_node() {
 inspect_broker() {
     [ -x "$SOFTWARE/bin/kafka-storage.sh" ] || fact lacks "Kafka in $SOFTWARE"
     id "$UNIT" > /dev/null 2>&1 || fact lacks "the user $UNIT"
+
+    # Such a broker would restart without complaint, and never get the directory's settings.
+    used=$(settings_of_service)
+    if [ -n "$used" ] && [ "$(readlink -m "$used")" != "$(readlink -m "$SETTINGS")" ]; then
+        fact lacks "a service $UNIT that reads $SETTINGS instead of $used"
+    fi
+}
+
+# The file that the service gives to Kafka's script; nothing if a variable or a wrapper hides it.
+settings_of_service() {
+    property ExecStart | sed -En 's|.*kafka-server-start(\.sh)? +(-daemon +)?(/[^ $]+) .*|\3|p'
 }
 
 service_state() {
