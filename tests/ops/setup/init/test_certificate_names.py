@@ -2,6 +2,7 @@
 
 import shutil
 from contextlib import chdir
+from pathlib import Path
 
 import pytest
 
@@ -74,3 +75,13 @@ def test_no_name_is_dropped(with_further_names, steps, tmp_path, monkeypatch):
         assert files()[f"admin/{login}.pem"] != before[f"admin/{login}.pem"]
         copies = [path.relative_to(CLUSTER) for path in CLUSTER.glob(f"*/{login}.pem")]
         assert [names(path) >= further for path in copies] == [True, True]
+
+
+def test_a_name_is_removed_as_the_manual_says(with_further_names, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    copy_cluster(with_further_names)
+    for path in (*CLUSTER.glob("*/node2.*"), *CLUSTER.glob("*/broker12.*")):
+        path.unlink()
+    init("--update")
+    for login, host in (("node2", "n2"), ("broker12", "b2")):
+        assert names(Path(host, f"{login}.pem")) & FURTHER[login] == {host}
