@@ -162,10 +162,18 @@ def kafka_tools(started_tools) -> Iterator[Callable[[str], Tools]]:
         yield of
 
 
-@pytest.fixture(scope="module")
-def certs(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A directory with an authority, and certificates for node 1 at 127.0.0.1 and for the user alice."""
-    directory = tmp_path_factory.mktemp("certs")
+@pytest.fixture(scope="session")
+def _original_certs(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("original-certs")
     make_authority(directory)
     make_certificates(directory, {1: ["127.0.0.1"]}, ["alice"])
     return directory
+
+
+@pytest.fixture(scope="module")
+def certs(_original_certs: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A directory with an authority, and certificates for node 1 at 127.0.0.1 and for the user alice.
+
+    Each module gets its own copy, which it may change.
+    """
+    return shutil.copytree(_original_certs, tmp_path_factory.mktemp("certs"), dirs_exist_ok=True)

@@ -45,8 +45,11 @@ def short_way_behind(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def fill(server: KafkaServer) -> None:
+    """Write 1,500 records of about 100 bytes. Registrations would take far longer: each looks at all brokers."""
     for first in range(1000, 2500, 100):
-        await register(server, *range(first, first + 100))
+        lines = [f"CONFIG SET client-metrics/m{one} metrics={'m' * 60}" for one in range(first, first + 100)]
+        results = await server.service.submit_all(list(map(parse, lines)))
+        assert all(isinstance(result, Answer) for result in results)
 
 
 async def fetch_into(answers: list[Any], client: Client, broker: int, offset: int) -> None:
@@ -115,6 +118,7 @@ async def catch_up(server: KafkaServer, client: Client, broker: int, seen: list[
             offset = server.node.store.read(Offset(offset), server.node.driver.high_watermark, SIZE)[-1].end_offset
 
 
+@pytest.mark.slow
 async def test_brokers_that_read_the_whole_log_do_not_stall_the_leader(
     server: KafkaServer, work: Counter[str], slow_responses: None
 ) -> None:
@@ -164,6 +168,7 @@ async def test_only_so_many_brokers_catch_up_at_a_time_and_the_others_keep_their
     assert answers[-1].records, "the second has stopped fetching"
 
 
+@pytest.mark.slow
 async def test_a_heartbeat_does_not_wait_for_a_crowd_of_requests(server: KafkaServer, slow_responses: None) -> None:
     await register(server, 11)
     broker, clients = await server.connect(), [await server.connect() for _ in range(1000)]

@@ -75,6 +75,7 @@ import heapq
 import itertools
 from collections import defaultdict, deque
 from collections.abc import Callable
+from functools import cache
 from typing import Any
 
 import attrs
@@ -994,6 +995,7 @@ def spelled(name: str) -> str:
     return {"SaveLineage": "SaveHistory", "lineage_id": "history_id", "OTHER_LINEAGE": "OTHER_HISTORY"}.get(name, name)
 
 
+@cache
 def _fields(cls: type) -> list[tuple[str, object]]:
     """The names and defaults of the fields of an event, effect or message; the error comes first."""
     fields = attrs.fields(cls) if attrs.has(cls) else msgspec.structs.fields(cls)
