@@ -5,10 +5,15 @@ several workers, and `--before-release` those that CI leaves out. Otherwise the 
 no test that is marked `slow` or `external`.
 """
 
+import fcntl
 import gc
 import os
+import re
 import shutil
-from collections.abc import Generator
+from collections import defaultdict
+from collections.abc import Generator, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -21,6 +26,12 @@ IS_CI = os.environ.get("CI") == "true"
 WORKERS = 2
 WORKERS_FOR_ALL = 3
 """Slow tests often wait for a timeout, so two workers would leave two cores partly idle."""
+QUICK = "not slow and not external"
+_MARKS_WHOLE_MODULE = re.compile(r"^pytestmark = (\[\s*([\w.]+,\s*)*)?pytest\.mark\.(slow|external)\b", re.MULTILINE)
+_UNUSED_PLUGINS = ("anyio", "schemathesis")
+"""These come with packages that the tests use. Each process would import them, and call their hooks for every test."""
+_YOUNG_OBJECTS_MAX = 50_000
+"""The garbage collector's first threshold, as in a node."""
 _EXTERNAL_FIXTURES = frozenset({"browser", "kafka_tools"})
 _LACKS_OPENSSL = shutil.which("openssl") is None
 _NO_OPENSSL = ("needs the program openssl", "No such file or directory: 'openssl'")
@@ -45,8 +56,10 @@ _LONG = (
 """Units with these paths start first, in this order, so that no worker is left alone with one of them at the end."""
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the options `--all` and `--before-release`."""
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
+    """Add the options `--all` and `--before-release`. No other hook runs before pytest loads the installed plugins."""
+    for name in _UNUSED_PLUGINS:
+        pluginmanager.set_blocked(name)
     parser.addoption("--all", action="store_true", help="also run the tests that are marked slow or external")
     parser.addoption(
         "--before-release", nargs="*", choices=list(PARTS), help="run the tests that CI leaves out: all, or these parts"
@@ -60,7 +73,7 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, int, int]:
     option.all = option.all or option.before_release is not None
     is_named = config.args_source == config.ArgsSource.ARGS or option.keyword or option.markexpr or option.lf
     if not (is_named or option.all):
-        option.markexpr = "not slow and not external"
+        option.markexpr = QUICK
     may_have_workers = hasattr(option, "numprocesses") and not hasattr(config, "workerinput") and not option.usepdb
     if (option.all or not is_named) and may_have_workers and option.numprocesses is None:
         option.numprocesses = WORKERS_FOR_ALL if option.all else WORKERS
@@ -69,7 +82,8 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, int, int]:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Let a long run say where its time went."""
+    """Declare the marker `slow_variants`, and let a long run say where its time went."""
+    config.addinivalue_line("markers", "slow_variants(quick=1): all cases of this test are slow, except for so many")
     if config.option.all:
         config.pluginmanager.register(costs.Meter())
         if not hasattr(config, "workerinput"):
@@ -84,7 +98,21 @@ def pytest_collection() -> Generator[None, object, object]:
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(_YOUNG_OBJECTS_MAX)
         gc.enable()
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Spare the quick run the import of modules whose `pytestmark` deselects all their tests."""
+    is_module = collection_path.name.startswith("test_") and collection_path.suffix == ".py"
+    if config.option.markexpr == QUICK and is_module and is_left_out_whole(collection_path):
+        return True
+    return None
+
+
+def is_left_out_whole(module: Path) -> bool:
+    """Whether the text of a module shows that it has no quick test."""
+    return _MARKS_WHOLE_MODULE.search(module.read_text(encoding="utf-8")) is not None
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -98,7 +126,14 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> object:
 
         def _assign_work_unit(self, node: object) -> None:
             self.workqueue.move_to_end(min(self.workqueue, key=_rank), last=False)
+            self._forget_finished_units(node)
             super()._assign_work_unit(node)
+
+        def _forget_finished_units(self, node: object) -> None:
+            """After each test, pytest-xdist counts the pending tests in all units that the worker has ever had."""
+            units = self.assigned_work.get(node, {})
+            for name in [name for name, is_done in units.items() if all(is_done.values())]:
+                del units[name]
 
     return Scheduling(config, log) if config.option.dist == "loadfile" else None
 
@@ -118,8 +153,28 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.skipif(IS_CI, reason=f"run it with: tools/test --before-release {part}"))
 
 
+def is_quick(item: pytest.Item) -> bool:
+    """Whether the quick run has this test."""
+    return not (item.get_closest_marker("slow") or item.get_closest_marker("external"))
+
+
+def mark_slow_variants(items: list[pytest.Item]) -> None:
+    """Of each test with `slow_variants(quick=N)`, only N cases stay quick: the first, and others at even distances."""
+    tests = defaultdict(list)
+    for item in items:
+        if (marker := item.get_closest_marker("slow_variants")) and is_quick(item):
+            tests[item.nodeid.partition("[")[0], marker.kwargs.get("quick", 1)].append(item)
+    for (_, quick), cases in tests.items():
+        kept = {number * (len(cases) - 1) // max(quick - 1, 1) for number in range(quick)}
+        for position, case in enumerate(cases):
+            if position not in kept:
+                case.add_marker(pytest.mark.slow)
+
+
+@pytest.hookimpl(tryfirst=True)  # before pytest deselects tests by their markers
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Select the parts of `--before-release`, and any test that belongs to no part, so that it fails."""
+    mark_slow_variants(items)
     if config.option.before_release is not None:
         parts = {*(config.option.before_release or PARTS), None}
         items[:] = [one for one in items if one.get_closest_marker("before_release") and part_of(one.nodeid) in parts]
@@ -153,11 +208,23 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
     """The same for a module that `pytest.importorskip` skips."""
-    report = yield
+    with _one_worker_at_a_time(collector):
+        report = yield
     _fail_if_skipped_in_ci(report)
     return report
+
+
+@contextmanager
+def _one_worker_at_a_time(collector: pytest.Collector) -> Iterator[None]:
+    """In a fresh checkout, one worker rewrites the assertions of a module, and the others read what it has cached."""
+    with ExitStack() as stack:
+        if collector.config.option.all and isinstance(collector, pytest.Module):
+            fcntl.flock(stack.enter_context(collector.path.open()), fcntl.LOCK_EX)
+        yield
 
 
 def _fail_if_skipped_in_ci(report: pytest.TestReport | pytest.CollectReport) -> None:

@@ -45,8 +45,8 @@ OUTSIDE_CI = {"quick": "PASSED", "long": "PASSED", "page": "SKIPPED", "variant":
 
 
 def run_suite(tmp_path, arguments, ci="", directory="tests/node", source=TESTS):
-    (tmp_path / "pytest.ini").write_text(SETTINGS)
     (tmp_path / directory).mkdir(parents=True)
+    (tmp_path / "pytest.ini").write_text(SETTINGS)
     (tmp_path / directory / "test_it.py").write_text(source)
     return subprocess.run(
         [sys.executable, "-m", "pytest", "-v", "-rN", "-p", "xdist.plugin", "-p", "tests.selection", *arguments],
@@ -84,6 +84,25 @@ def test_which_tests_run(
     assert seen == outcomes, done.stdout + done.stderr
     assert (f"{WORKERS_FOR_ALL if arguments else 2} workers" in done.stdout) == has_workers
     assert done.returncode == ("ERROR" in outcomes.values())
+
+
+VARIANTS = """
+import pytest
+
+@pytest.mark.slow_variants
+@pytest.mark.parametrize("case", [pytest.param(0, marks=pytest.mark.external), 1, 2])
+def test_one(case): pass
+
+@pytest.mark.slow_variants(quick=3)
+@pytest.mark.parametrize("case", range(7))
+def test_three(case): pass
+"""
+
+
+def test_the_quick_run_has_some_of_the_slow_variants_and_a_full_run_has_all(tmp_path):
+    quick = run_suite(tmp_path / "quick", ["-n0"], source=VARIANTS).stdout
+    assert re.findall(r"::test_(\S+) PASSED", quick) == ["one[1]", "three[0]", "three[3]", "three[6]"]
+    assert "= 10 passed in" in run_suite(tmp_path / "all", ["--all", "-n0"], "true", source=VARIANTS).stdout
 
 
 def test_a_nested_pytest_does_not_delete_the_files_of_earlier_runs(tmp_path):
