@@ -217,6 +217,7 @@ async def test_a_newcomer_does_not_pass_those_that_wait_although_the_slice_is_un
         await budget.wait(budget.BULK)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(("costs_ms", "overtakers_max"), [((1,), 100), ((0.1, 0.1, 5, 0.1, 1, 0.1, 0.1), 140)])
 @pytest.mark.parametrize("is_begun", [False, True])
 async def test_no_task_is_passed_over_again_and_again(clock, costs_ms, overtakers_max, is_begun) -> None:

@@ -65,6 +65,7 @@ def test_every_option_but_the_user_and_the_password_has_a_flag():
             assert translate_words([*spec.words, f"--{key}=x"]) == [*spec.words, f"{key}=x"]
 
 
+@pytest.mark.slow
 def test_every_suggested_flag_is_accepted_as_a_declared_option():
     followed = 0
     for spec in COMMANDS:

@@ -32,6 +32,7 @@ KILL_ROUNDS = int(os.environ.get("YAKT_KILL_ROUNDS", "15" if "CI" in os.environ 
 WRITERS = 4
 
 
+@pytest.mark.slow
 async def test_the_leader_measures_the_round_trip_to_each_follower(tmp_path: Path) -> None:
     async with real_cluster(tmp_path, 3) as cluster:
 
@@ -242,6 +243,7 @@ def test_the_check_of_logs_can_fail() -> None:
 # --- stops and refusals
 
 
+@pytest.mark.slow
 async def test_after_sigterm_a_leader_hands_over_before_it_stops(tmp_path: Path) -> None:
     async with real_cluster(tmp_path, 3) as cluster:
         leader = await leader_of(cluster, cluster.node(1))
@@ -273,6 +275,7 @@ sys.exit(cli.main(["serve", {str(config_path)!r}]))
     return [sys.executable, "-c", run]
 
 
+@pytest.mark.slow
 async def test_a_node_that_is_terminated_as_soon_as_it_serves_exits_with_0(tmp_path: Path) -> None:
     configs = dev_configs(tmp_path, nodes=1, base_port=0)
     async with open_cluster(configs, tmp_path, lambda line: None, command=serve_and_be_told_to_stop) as cluster:

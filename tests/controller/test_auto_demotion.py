@@ -67,6 +67,7 @@ def test_a_report_against_another_broker_counts_unless_the_dropped_one_made_it(n
     assert (fleet.ever_shown, fleet.demoted) == ({0}, demoted)
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("first", ["recovered", "switched off", "unregistered"])
 @pytest.mark.parametrize("fault", ["disk", "listener", "data disk"])
 def test_a_second_fault_ends_the_first_demotion_but_dropped_waits_for_its_time(first, fault):
@@ -96,6 +97,7 @@ EVENTS = {
 }
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("event", EVENTS)
 @pytest.mark.parametrize("fault", ["disk", "listener", "cut off"])
 def test_a_broker_stays_demoted_until_it_works(fault, event):
@@ -111,6 +113,7 @@ def test_a_broker_stays_demoted_until_it_works(fault, event):
     assert (fleet.demoted, fleet.ever_demoted) == (set(), {0})
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("after_s", [0, 3, 8, 12, 15])
 @pytest.mark.parametrize("fault", FAULTS)
 def test_writes_resume_whenever_the_controller_fails_during_a_fault(fault, after_s):
@@ -231,6 +234,7 @@ def disturb(fleet, broker):
     fleet.run(fleet.random.uniform(4, 6))
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 60))])
 def test_only_a_broker_with_a_lasting_fault_is_demoted_and_never_two(seed):
     has_elr = seed % 2 == 0

@@ -110,6 +110,7 @@ MISHAPS = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("seed", range(8))
 def test_crashed_brokers_are_fenced_within_a_second_and_live_ones_never(seed):
     chance = random.Random(seed)

@@ -149,6 +149,7 @@ SECOND_EVENTS = {
 """What happens 20 s into a catch-up, and the seconds for which the leader must stay after that."""
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("event", SECOND_EVENTS)
 @pytest.mark.parametrize("is_demoted", [True, False])
 def test_the_controller_elects_a_follower_only_when_it_has_had_time_to_catch_up(is_demoted, event):

@@ -28,6 +28,7 @@ def failures(histories):
     return {str(history): violation for history in histories if (violation := judge(history).violation)}
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("first_seed", [0, 100, 200, 300])
 def test_random_histories_break_no_rule(first_seed):
     assert failures(map(random_history, range(first_seed, first_seed + 100))) == {}

@@ -221,6 +221,7 @@ def test_the_last_in_sync_replica_leads_again_if_it_has_kept_its_records(brokers
     assert (brokers.row.leader, brokers.row.directory_on(11)) == (11, brokers.disks[11][0])
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("seed", range(10))
 def test_an_empty_replica_never_leads_while_another_has_records(brokers, seed):
     chance, have_records = random.Random(seed), {*ALL}

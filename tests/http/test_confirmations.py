@@ -92,6 +92,7 @@ async def http(quorum):
     return Http(quorum.clients[FOLLOWER])
 
 
+@pytest.mark.slow_variants(quick=4)
 @pytest.mark.parametrize("route", [*ROUTES, *ALIASES], ids=lambda route: f"{route.method} {route.path}")
 async def test_each_route_confirms_at_most_once(http, route):
     http.client.service.submissions.access = AccessRules(frozenset({"User:admin"}))  # which adds queries

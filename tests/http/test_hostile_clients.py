@@ -78,6 +78,7 @@ async def server(request: pytest.FixtureRequest, certs: Path, limits: HttpLimits
             stopping.set()
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     "data",
     [
@@ -93,12 +94,14 @@ async def test_nonsense_is_refused_and_concerns_nobody_else(server: Server, data
     assert await server.is_alive()
 
 
+@pytest.mark.slow_variants
 async def test_who_sends_half_a_request_or_nothing_is_disconnected(server: Server) -> None:
     assert await server.say(b"GET /livez HT") == b""
     assert await server.say(b"") == b""
     assert await server.is_alive()
 
 
+@pytest.mark.slow_variants
 async def test_who_reads_nothing_is_disconnected(server: Server) -> None:
     stream = await server.connect()
     with contextlib.suppress(trio.BrokenResourceError):

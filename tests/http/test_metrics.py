@@ -21,6 +21,7 @@ from yakt.wire.frame import encode_frame
 TOOLS = Path(__file__).parents[2] / "tools"
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 async def test_the_dashboard_and_the_alerts_ask_for_metrics_that_exist(tmp_path: Path) -> None:
     """At a node with TLS, since only that has a certificate to report on."""

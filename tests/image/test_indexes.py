@@ -112,6 +112,7 @@ def check_authorization(image, chance):
         assert [row.pairs["name"] for row in listed] == fnmatch.filter(visible, glob)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("seed", range(4))
 def test_indexes_agree_with_a_scan_through_commits_snapshots_and_failovers(seed):
     chance, cluster = random.Random(seed), Cluster(seed=seed)

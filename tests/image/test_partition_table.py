@@ -66,6 +66,7 @@ def test_one_deletion_sweeps_only_a_bounded_number_of_keys(monkeypatch) -> None:
     assert sum(map(len, table._by_broker.values())) < 1500
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("seed", range(5))
 def test_lists_are_right_while_they_are_swept(monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     monkeypatch.setattr(partition_table, "STALE_KEYS_MIN", 2)

@@ -26,6 +26,7 @@ async def server(request: pytest.FixtureRequest, certs: Path) -> AsyncIterator[K
         yield found
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     "data",
     [

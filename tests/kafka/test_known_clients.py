@@ -147,6 +147,7 @@ async def test_a_client_logs_in(certs: Path, log_in: LogIn, welcome: str, mechan
             assert expected in found
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     ("name", "has_sasl", "error"), [("alice", False, 0), ("bob", False, 31), ("alice", True, None)]
 )

@@ -19,6 +19,7 @@ def certs(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("certificate", "key", "authorities", "part", "message"),
     [

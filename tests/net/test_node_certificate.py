@@ -68,6 +68,7 @@ def test_a_missing_intermediate_is_named(root: Issued) -> None:
         node.files()._replace(certificate=node.pem).read()
 
 
+@pytest.mark.slow
 def test_a_mounted_secret_with_a_key_in_pkcs1(root: Issued, tmp_path: Path) -> None:
     node = root.authority("issuing").issue("*.yakt.example", key="rsa:2048")
     openssl(tmp_path, "rsa -traditional -out pkcs1 -in", node.key)
@@ -78,6 +79,7 @@ def test_a_mounted_secret_with_a_key_in_pkcs1(root: Issued, tmp_path: Path) -> N
         files.read()
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("swap_at", range(4))
 def test_a_secret_that_is_swapped_while_it_is_read_is_read_again(
     root: Issued, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, swap_at: int

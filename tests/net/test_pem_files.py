@@ -38,6 +38,7 @@ def refusal(files: Files) -> CredentialsError:
     return refused.value
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("part", "command", "cause"),
     [

@@ -36,6 +36,7 @@ def test_without_initial_controllers_the_log_gets_the_configured_kraft_version(k
     assert driver.loader.image.kraft_version == driver.core.voters.kraft_version == kraft_version
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("kraft_version", [0, 1])
 @pytest.mark.parametrize("voter_ids", [(), (1, 2, 3), (1, 3)], ids=str)
 @pytest.mark.parametrize("is_trimmed", [False, True])

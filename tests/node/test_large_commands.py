@@ -95,6 +95,7 @@ def test_a_routine_heartbeat_does_not_wait_for_a_large_command(cluster: Cluster)
     assert last.results is None
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     "line", ["BROKER FENCE 1", "BROKER HEARTBEAT 1 fence=true", "BROKER UNREGISTER 1", "TOPIC DELETE large"]
 )

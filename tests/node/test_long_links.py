@@ -56,6 +56,7 @@ async def test_a_voter_is_not_removed_for_a_disk_that_does_not_catch_up(quorum):
     assert quorum.clients[LEADER].node.driver.core.voter_ids == (1, 2, 3)
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("command", ["ADD", "ENSURE"])
 @pytest.mark.parametrize("node", [LEADER, FOLLOWER])
 async def test_a_node_that_cannot_be_added_gets_the_reason_and_not_a_timeout(quorum, node, command):

@@ -226,6 +226,7 @@ def test_commands_without_time_in_this_turn_are_decided_in_a_later_one() -> None
     assert asking.text.startswith("OK")
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("line", [None, "BROKER FENCE 1", "BROKER UNREGISTER 1", "BROKER HEARTBEAT 1 shutdown=true"])
 @pytest.mark.parametrize("partitions", [200, 1500])
 def test_a_broker_leaves_all_isrs_even_if_the_changes_exceed_one_batch(monkeypatch, line, partitions):

@@ -95,6 +95,7 @@ async def test_a_leader_that_cannot_serve_a_follower_hands_over_to_the_other(fau
         assert (cluster.elect().id, has_caught_up(cluster)) == (3, True)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("case", ["nobody needs the file", "no successor", "unwritable", "moved", "slow repair"])
 async def test_a_leader_stays_if_a_handover_would_not_help(case):
     cluster, (leader, other) = await with_lagging_follower()

@@ -23,6 +23,7 @@ from yakt.storage.store import LogLimits
 pytestmark = pytest.mark.usefixtures("autojump_clock")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("fault", ALL_FAULTS)
 async def test_each_fault_in_each_file_is_found_and_repaired(fault):
     for name in (await with_history(3)).names():
@@ -163,6 +164,7 @@ async def test_an_error_that_says_nothing_about_the_contents_is_no_damage(number
     assert await one.find() == []
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("change", ["truncation", "retention", "append"])
 async def test_what_the_node_itself_changes_during_any_read_is_no_damage(change):
     async def try_before_read(number):
@@ -197,6 +199,7 @@ async def test_a_node_keeps_serving_while_every_read_fails():
     check_start(one.node)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("is_real", [False, True], ids=["false alarm", "damage"])
 @pytest.mark.parametrize("seed", seeds(1, 4, 12))
 async def test_a_power_failure_at_any_point_of_a_repair_loses_nothing(seed, is_real):

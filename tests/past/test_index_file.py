@@ -154,6 +154,7 @@ async def test_the_index_of_another_snapshot_with_the_same_name_is_not_believed(
     assert (await nodes[1].blame(TopicPartition("t", 0)))["offset"] == 4
 
 
+@pytest.mark.slow
 async def test_the_file_shrinks_with_the_log(node):
     sizes = []
     for turn in range(8):

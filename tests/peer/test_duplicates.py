@@ -69,6 +69,7 @@ def reports(node):
     return [text for text, _ in itertools.groupby(texts)]
 
 
+@pytest.mark.slow
 async def test_a_clone_is_reported_steadily_by_all_three_processes_until_it_is_stopped(machines):
     original = machines.boot("10.0.0.2")
     await trio.sleep(60)
@@ -105,6 +106,7 @@ async def test_a_clone_is_reported_if_the_two_processes_do_not_displace_each_oth
     assert "at 10.0.0.9 (advertises n9:7101) and at n2:7101" in text
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("runs_s", [0.05, 1.5, 30])
 @pytest.mark.parametrize("moves", [False, True])
 async def test_a_node_that_restarts_is_not_reported_whether_or_not_its_address_changes(machines, runs_s, moves):

@@ -86,6 +86,7 @@ async def connect(
     return nodes
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     ("one", "two", "encrypted"),
     [

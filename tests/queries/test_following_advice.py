@@ -149,6 +149,7 @@ def run(seed):
     return followed
 
 
+@pytest.mark.slow
 def test_advice_helps_and_loses_nothing_that_it_does_not_name():
     followed = sum(map(run, range(12)), Counter())
     assert {"ElectLeader", "ElectLeader unclean", "CancelReassignment", "ReassignPartition"} <= followed.keys()

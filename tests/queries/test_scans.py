@@ -83,6 +83,7 @@ def test_the_whole_state_of_a_tenant_skips_the_other_tenants(monkeypatch, line):
     assert not is_scan(image, query, viewer)
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("pieces_before_change", [0, 1, 1000])
 @pytest.mark.parametrize(
     "query",

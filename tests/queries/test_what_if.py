@@ -318,6 +318,7 @@ def test_only_the_harm_that_no_waiting_avoids_is_left_out() -> None:
 # --- with less information
 
 
+@pytest.mark.slow
 def test_taking_information_away_never_makes_an_outage_safe() -> None:
     """The state is that of a running cluster whose quorum works. tests/ops/open has the same for damaged files."""
     seen = Counter[str]()
@@ -378,6 +379,7 @@ def test_an_unknown_minimum_is_not_safe_where_it_matters() -> None:
     assert judge(11, 13, 14)["safe"]
 
 
+@pytest.mark.slow
 def test_moving_the_configs_from_the_log_to_the_files_never_makes_an_outage_safe() -> None:
     seen = Counter[str]()
     for seed in range(60):

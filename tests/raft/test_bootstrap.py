@@ -124,6 +124,7 @@ def test_a_node_with_a_log_is_not_forgotten_when_it_goes_down():
     run(TWO_FORMATTED_AGAIN, "restart 3; crash 3; run 10s; expect 1 obstacle=CLUSTER_EXISTS:3 log=0@0")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("later", ["", "propose 2 50", "propose 2 50; run 1s; transfer 2 1", "election 3 5"])
 def test_a_node_that_was_down_keeps_its_log_beside_an_empty_cluster_with_the_same_directory_ids(later):
     run(

@@ -55,6 +55,7 @@ def leader(log=LOG, epoch=6, **options):
     return node
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("fault", FAULTS)
 def test_only_a_lost_end_needs_a_leader(fault):
     follower, leading = stopped(2).start(), leader()
@@ -70,6 +71,7 @@ def test_only_a_lost_end_needs_a_leader(fault):
             assert node.batches[: len(LOG)] == LOG, (name, at)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("index", [0, 10, 11, -2, -1])
 def test_any_field_of_a_header_is_repaired_to_the_same_bytes_without_a_leader(index):
     peer = stopped(2).start()
@@ -259,6 +261,7 @@ def test_a_log_on_a_file_system_of_its_own_is_repaired():
     assert files(node, ".log.damaged")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("kept", [lambda count: 0, lambda count: count // 2, lambda count: count])
 def test_the_power_may_fail_before_any_operation(kept):
     peer = leader(snapshots=(14,), trim=True)

@@ -132,6 +132,7 @@ def run_seeds(seeds):
     return seen
 
 
+@pytest.mark.slow
 def test_no_acknowledged_write_is_lost_and_no_log_is_wrong():
     seen = run_seeds(range(SEEDS))
     assert len(seen) == 5

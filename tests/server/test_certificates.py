@@ -45,6 +45,7 @@ async def running(keeper: CertificateKeeper) -> AsyncIterator[list[dict[str, Any
             nursery.cancel_scope.cancel()
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     ("hosts", "options", "why"),
     [

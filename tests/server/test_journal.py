@@ -36,6 +36,7 @@ def test_output_that_a_service_has_redirected_has_no_priorities(journal, tmp_pat
         assert lines_of(file)[0].startswith("{")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.processes
 @pytest.mark.parametrize(("sabotage", "said"), [("", "node.toml"), ("serve.load_config = None", "TypeError")])
 def test_the_reason_for_an_exit_is_an_error(journal, tmp_path, sabotage, said):

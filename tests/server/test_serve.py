@@ -30,6 +30,7 @@ sys.exit(main(["serve", sys.argv[1]]))
 """
 
 
+@pytest.mark.slow
 def test_a_node_imports_only_what_its_configuration_needs() -> None:
     """HTTP and Kafka's protocol take time and memory. So did asyncio and rich, which a library had imported."""
     report = "import sys, yakt.server.serve; print(*sys.modules)"
@@ -85,6 +86,7 @@ def start_in_terminal(terminal: int, config_path: Path) -> "subprocess.Popen[byt
     return subprocess.Popen(command, stdin=terminal, stdout=terminal, stderr=terminal, start_new_session=True)
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 async def test_a_node_goes_on_when_its_terminal_is_closed(tmp_path: Path) -> None:
     [config] = dev_configs(tmp_path, nodes=1, base_port=0)

@@ -71,6 +71,7 @@ def test_after_any_failed_operation_the_next_start_is_exact(monkeypatch: pytest.
     assert failures > 250
 
 
+@pytest.mark.slow
 def test_what_a_full_disk_cut_short_is_removed_at_the_next_start() -> None:
     ended = 0
     for room in range(0, 9000, 37):

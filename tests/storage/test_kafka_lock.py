@@ -76,6 +76,7 @@ JOINS = {
 }
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(("lineage_id", "fill"), JOINS.values(), ids=JOINS)
 def test_a_replaced_disk_keeps_kafka_out_from_its_first_start_on(tmp_path, lineage_id, fill):
     with opened(tmp_path) as store:

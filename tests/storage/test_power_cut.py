@@ -100,6 +100,7 @@ def test_again_while_recovering() -> None:
     assert seconds > 100
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     "end", [100, 101, 103], ids=["to the log start", "into the middle of an epoch", "to the start of an epoch"]
 )

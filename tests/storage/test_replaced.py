@@ -85,6 +85,7 @@ def test_an_empty_log_leaves_nothing():
     assert kept(files) == {}
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("has_links", [True, False])
 @pytest.mark.parametrize("survives", [lambda _count: 0, lambda count: count], ids=["nothing", "all"])
 def test_no_power_failure_loses_the_files_or_leaves_a_part_that_looks_complete(has_links, survives):

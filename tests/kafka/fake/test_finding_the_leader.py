@@ -155,6 +155,7 @@ CANNOT_SERVE = [
 ]
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("fault", CANNOT_SERVE)
 async def test_a_broker_finds_the_next_leader_and_is_not_fenced(running, fault):
     async with running() as (nodes, broker):
@@ -167,6 +168,7 @@ async def test_a_broker_finds_the_next_leader_and_is_not_fenced(running, fault):
         assert (broker.times_fenced, broker.health.summary) == (0, "healthy")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("fault", [hung_disk, cut_off_from_its_peers, emptied_and_cut_off])
 async def test_every_fetch_of_a_broker_fails_there_and_teaches_it_nothing(running, fault):
     """The broker may be behind the node or ahead of it, and may be downloading a snapshot.
@@ -206,6 +208,7 @@ async def test_no_held_fetch_delays_an_ordinary_failover(running, event):
         assert broker.raft_client.leader_id == leader.id
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("fault", [killed, cut_off_from_its_peers, emptied_and_cut_off, leading_another_lineage])
 async def test_a_broker_does_not_spin_while_there_is_no_majority(running, fault):
     async with running() as (nodes, broker):

@@ -104,6 +104,7 @@ def test_cpu_time_is_found_without_proc(monkeypatch: pytest.MonkeyPatch) -> None
     assert exact - 1 <= cluster.cpu_seconds_of(os.getpid()) <= time.process_time()
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_running_cluster_is_named_and_left_as_it_was(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with own_cluster(1, tmp_path, keep=True) as nodes:

@@ -72,6 +72,7 @@ def test_every_api_is_answered_by_a_handler_or_the_controller() -> None:
 # --- orders
 
 
+@pytest.mark.slow
 def test_a_killed_broker_stays_in_the_metadata_until_its_session_ends(cluster: KafkaCluster, leader: Wire) -> None:
     leader.produce("t", encoded(b"a"))
     cluster.kill(11, wait=False)

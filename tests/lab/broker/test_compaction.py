@@ -60,6 +60,7 @@ def table(records):
     return sorted(offset for offset, text in last.values() if "=" in text)
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("seed", range(10))
 async def test_compaction_never_changes_the_table_that_a_consumer_builds(seed, compact):
     chance = random.Random(seed)

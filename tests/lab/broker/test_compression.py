@@ -20,6 +20,7 @@ def test_what_is_compressed_decompresses(codec):
         assert unpack(codec, pack(codec, data)) == data
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("codec", range(1, 5))
 def test_nothing_decompresses_beyond_the_limit(codec):
     assert len(unpack(codec, pack(codec, bytes(SIZE_MAX)))) == SIZE_MAX

@@ -104,6 +104,7 @@ def test_memory_is_counted_and_given_back() -> None:
     assert coordinators.used == 0
 
 
+@pytest.mark.slow_variants(quick=4)
 @pytest.mark.parametrize("seed", range(60))
 def test_every_request_is_answered_once_and_a_generation_is_the_same_for_all(seed: int) -> None:
     chance, group, now = random.Random(seed), Group(), 0.0

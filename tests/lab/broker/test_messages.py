@@ -28,6 +28,7 @@ def compare(ours: Any, theirs: Any) -> int:
     return 1
 
 
+@pytest.mark.slow_variants(quick=4)
 @pytest.mark.parametrize(
     "api", [api for api in APIS.values() if CONTROLLER_APIS.get(api.key) is not api], ids=lambda api: api.name
 )

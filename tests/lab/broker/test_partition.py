@@ -46,6 +46,7 @@ def test_a_write_is_not_acknowledged_by_a_leader_that_was_away() -> None:
     assert scene.partition.acknowledgement(written, 0) is ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("seed", [*range(5), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(5, 40))])
 def test_what_is_acknowledged_survives_clean_elections_exactly_once(seed: int) -> None:
     chance = random.Random(seed)

@@ -109,6 +109,7 @@ def application(world: World, chance: random.Random):
         yield from patiently(lambda: transactions.end(world.now, "t", producer, is_commit=is_commit))  # noqa: B023
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 30))])
 def test_each_record_comes_out_once_whatever_fails(seed: int) -> None:
     chance, world = random.Random(seed), World()

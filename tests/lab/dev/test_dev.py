@@ -74,6 +74,7 @@ def test_the_feed_shows_the_repair_after_corrupt(command: list[str]) -> None:
         dev.expect(pexpect.EOF)
 
 
+@pytest.mark.slow
 def test_commands_at_a_terminal(command: list[str], tmp_path: Path) -> None:
     dev = pexpect.spawn(
         command[0], [*command[1:], "--data", str(tmp_path)], encoding="utf-8", timeout=HANGS_S, dimensions=(50, 160)

@@ -93,6 +93,7 @@ async def test_start_kill_pause_and_stop(tmp_path: Path) -> None:
     assert (tmp_path / "node2.log").read_text().count(" serving: ") == 2
 
 
+@pytest.mark.slow
 async def test_a_log_can_be_read_while_its_process_runs(tmp_path: Path) -> None:
     async with fake_cluster(tmp_path, []) as cluster:
         await cluster.wait_serving()
@@ -100,6 +101,7 @@ async def test_a_log_can_be_read_while_its_process_runs(tmp_path: Path) -> None:
             assert "serving" in node.log_path.read_text()
 
 
+@pytest.mark.slow
 async def test_an_unexpected_end_shows_the_last_lines_of_the_log(tmp_path: Path) -> None:
     told: list[str] = []
     async with fake_cluster(tmp_path, told) as cluster:
@@ -230,6 +232,7 @@ def test_signals_stop_everything(tmp_path: Path, number: signal.Signals) -> None
         assert "SIGKILL" not in dev.stdout.read()
 
 
+@pytest.mark.slow
 def test_no_node_outlives_a_killed_dev(tmp_path: Path) -> None:
     with dev_process(tmp_path, stdin=subprocess.DEVNULL) as dev:
         pids = read_pids(dev)
@@ -294,6 +297,7 @@ def test_it_runs_without_input(tmp_path: Path, kind: str) -> None:
         assert dev.poll() is None
 
 
+@pytest.mark.slow
 async def test_nodes_survive_a_log_that_cannot_be_written(tmp_path: Path) -> None:
     told: list[str] = []
     configs = dev_configs(tmp_path, nodes=3, base_port=0)

@@ -13,6 +13,7 @@ from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream, accept_tls
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("line", "reply", "is_complete"),
     [

@@ -12,11 +12,13 @@ CHUNK = 20
 """Seeds in each test. Files with many tests are started first, and these take the longest."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", chunks(SEEDS, CHUNK))
 def test_the_core_passes_all_checks(first: int) -> None:
     check(first, min(CHUNK, SEEDS - first), "fast")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("mode", ["fast", "full"])
 def test_two_runs_of_a_seed_are_equal(mode: str) -> None:
     trace: list[tuple[float, str, str]] = []
@@ -57,6 +59,7 @@ def test_a_node_that_knows_another_leader_of_the_same_epoch_joins_once_it_is_emp
     assert "the epoch of another bootstrap" in str(outcome.excuses)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("seed", [916161, 1000003946])
 def test_empty_voters_with_wrong_files_do_not_wait_for_each_other(seed: int) -> None:
     outcome = simulate(seed, events=1000)
@@ -79,6 +82,7 @@ def test_a_node_whose_bootstrap_was_overtaken_joins_once_it_is_emptied() -> None
     assert "its own bootstrap had left it ahead" in str(outcome.excuses)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("seed", [12130, 700453, 814618])
 def test_a_distant_leader_stays_although_a_follower_has_not_measured_its_link(seed: int) -> None:
     outcome = simulate(seed, events=1000)

@@ -24,6 +24,7 @@ def test_an_empty_voter_stops_abstaining_if_the_first_leader_knows_its_disk() ->
     check_in_one_site(6_008_202, "full")
 
 
+@pytest.mark.slow
 def test_a_majority_that_downloads_a_snapshot_in_tiny_pieces_is_not_considered_stuck() -> None:
     check_in_one_site(11_002_289, "full")
 

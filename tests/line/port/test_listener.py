@@ -38,6 +38,7 @@ async def server(request: pytest.FixtureRequest, certs: Path, monkeypatch: pytes
         yield server
 
 
+@pytest.mark.slow_variants
 async def test_ping_as_netcat_does(server: Server) -> None:
     assert await server.say("PING\n") == "OK\n"
     assert await server.say("") == ""
@@ -243,6 +244,7 @@ async def test_an_overlong_line_does_not_put_the_session_out_of_step(server: Ser
     assert second == "@t OK"
 
 
+@pytest.mark.slow_variants
 async def test_five_thousand_requests_at_once(server: Server) -> None:
     typist = await server.connect()
     async with trio.open_nursery() as nursery:
@@ -251,6 +253,7 @@ async def test_five_thousand_requests_at_once(server: Server) -> None:
     assert max(len(turn) for turn in server.service.seen) <= 1024
 
 
+@pytest.mark.slow_variants
 async def test_a_client_of_nonsense_does_not_hold_up_others(server: Server) -> None:
     """A PING waited for seconds, until each line of another client had got its refusal."""
     noisy, honest = await server.connect(), await server.connect()

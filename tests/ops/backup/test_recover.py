@@ -91,6 +91,7 @@ def survivors(seed: int) -> list[Callable[[int], int]]:
     return [lambda n: 0, lambda n: n, *chances]
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("kraft_version", [0, 1])
 def test_a_power_failure_leaves_all_or_nothing(kraft_version: int) -> None:
     log = old_log(kraft_version)
@@ -258,6 +259,7 @@ def test_other_directories(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
     assert "has no metadata" in capsys.readouterr().err
 
 
+@pytest.mark.slow_variants
 @pytest.mark.processes
 @pytest.mark.parametrize(("answer", "status"), [("yes", 0), ("no", 1)])
 def test_it_asks_at_a_terminal(answer: str, status: int, directory: Path) -> None:

@@ -214,6 +214,7 @@ def test_a_backup_that_comes_through_a_pipe_is_not_called_empty(name: str, confi
     assert restored(config) == (4, "ab")
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_yakt_log_reads_backups_and_segments_from_a_pipe() -> None:
     for data, names in ((backup_bytes(4, "a", "b"), ["a", "b"]), (b"".join(LOG[3:]), ["b", "c"])):
@@ -222,6 +223,7 @@ def test_yakt_log_reads_backups_and_segments_from_a_pipe() -> None:
         assert [line.partition("name=")[2][0] for line in said.splitlines() if "TopicRecord" in line] == names
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_compressed_backup_is_named_as_such() -> None:
     status, said = piped(gzip.compress(backup_bytes(4, "a"), mtime=0), "snapshot", "verify", "-")

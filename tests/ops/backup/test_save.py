@@ -133,6 +133,7 @@ def test_an_existing_file_is_kept_unless_told_otherwise(
     assert read_backup(path).snapshot_id == (4, 1230)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     "trouble",
     [refusal("SNAPSHOT_NOT_FOUND"), None, f'{{"_":"part","data":"AAAA"}}\n{{"_":"ok","bytes":9999,"next":{PART + 3}}}'],
@@ -221,6 +222,7 @@ def test_no_server(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["snapshot", "save", str(tmp_path / "monday"), "--server", "no:port"]) == 2
 
 
+@pytest.mark.slow_variants
 @pytest.mark.processes
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_an_interrupted_download_leaves_no_file(number: signal.Signals, stored: bytes, tmp_path: Path) -> None:

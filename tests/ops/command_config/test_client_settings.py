@@ -223,6 +223,7 @@ def test_every_login_property_of_kafka_is_named_in_a_warning_or_in_the_manual(ca
     assert [key for key in keys if key not in warning and key.removesuffix("secret") not in manual] == []
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("text", "java", "named"),
     [
@@ -290,6 +291,7 @@ def test_tls_1_3_can_be_required(enabled):
     assert (context.minimum_version == ssl.TLSVersion.TLSv1_3) == (enabled == "TLSv1.3")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(("piece", "meant"), [("ab\\\n", "ab"), ("\\\\\\\n", "\\"), ("${a:", "${a:")])
 def test_a_value_of_very_many_pieces_is_read(piece, meant):
     """With quadratic parsing, the last of these would take hours."""

@@ -152,6 +152,7 @@ async def test_healthy_controllers_add_at_most_one_watch_even_if_the_roll_is_res
     assert (kafka.canaries, trio.current_time() - start) == (canaries, pytest.approx(expected_s, abs=3))
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("change", ["dies", "keeps crashing"])
 @pytest.mark.parametrize(
     ("voters", "only", "first", "second"),
@@ -265,6 +266,7 @@ async def test_neither_shorter_damage_nor_a_long_catch_up_stops_the_roll(kafka, 
 # --- brokers with different settings
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     ("own", "parallel", "seconds"),
     [({11: 60_000}, 1, 92), ({14: 60_000}, 1, 17), ({11: 60_000}, 2, 92), ({14: 60_000}, 2, 92), ({11: 200}, 1, 0.4)],

@@ -24,6 +24,7 @@ async def test_running_moves_end_in_their_old_order_and_finished_ones_stay(kafka
     assert (kafka.settings(), recorded(path)) == ({}, None)
 
 
+@pytest.mark.slow
 async def test_a_cancel_that_is_killed_at_any_point_is_completed_by_the_next(kafka, path):
     for points in itertools.count():
         kafka = ModelCluster()

@@ -255,6 +255,7 @@ async def test_a_move_waits_for_the_delayed_deletion_of_an_old_replica(kafka, pa
     assert (await apply(kafka, path)).status == 0
 
 
+@pytest.mark.slow
 async def test_neither_a_slow_copy_nor_the_move_that_waits_for_its_space_is_skipped(kafka, path):
     kafka.mount(2, 1000 * K)
     kafka.create("logs", [1], [2], size=500 * K)

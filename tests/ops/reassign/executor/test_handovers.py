@@ -58,6 +58,7 @@ async def test_a_follower_that_was_behind_is_not_elected_when_it_stops_answering
     assert (run.status, len(run.of("unelected")), tail.lost) == (5, 1, 0)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("target", [[2, 1], [2], None], ids=["election", "move", "demotion"])
 async def test_a_steady_lag_of_unevenly_written_partitions_is_only_warned_of(kafka, path, target):
     kafka.create("logs", *[[1, 2] if target else [2, 1]] * 30)
@@ -69,6 +70,7 @@ async def test_a_steady_lag_of_unevenly_written_partitions_is_only_warned_of(kaf
     assert (run.status, "does not keep up" in run.of("warning")[0]["msg"]) == (0, True)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(("backlog", "status"), [(200, 0), (2000, 5)])
 async def test_an_election_waits_some_minutes_for_a_follower_that_is_copying(kafka, path, backlog, status):
     kafka.create("logs", [1, 2])

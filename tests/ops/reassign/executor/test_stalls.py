@@ -38,6 +38,7 @@ async def test_old_throttle_lists_are_named_and_left_unchanged(kafka, path, advi
     assert (await apply_for(70, kafka, path, rate=2000 if "delete" in advice else 6000)).status == 0
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     ("lists", "expected"),
     [({LEADER_LIST: "*"}, 11_000), ({LEADER_LIST: "1:1"}, 11_000), ({FOLLOWER_LIST: "1:3"}, 6000), ({}, 1000)],

@@ -208,6 +208,7 @@ def meaning(settings):
     return {resource: own for resource, own in found.items() if own}
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("seed", range(30))
 async def test_random_kills_of_executor_and_brokers_with_lagging_metadata_and_small_disks_lose_nothing(
     kafka, path, monkeypatch, seed

@@ -44,6 +44,7 @@ def check(assignment, goals):
     assert (exact.squares(new[0] for new in after), changes) == exact.best(choices, evenness_first=True)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("first", range(0, 600, 100))
 def test_plans_equal_the_optimum(first):
     for seed in range(first, first + 100):
