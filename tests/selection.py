@@ -2,7 +2,7 @@
 
 Tests that are named, by path, `-k`, `-m` or `--last-failed`, run one after the other. `--all` runs every test on
 several workers, and `--before-release` those that CI leaves out. Otherwise the run is the quick one: two workers, and
-no test that is marked `slow` or `external`.
+no test that is marked `slow`, `external` or `before_release`.
 """
 
 import fcntl
@@ -26,7 +26,8 @@ IS_CI = os.environ.get("CI") == "true"
 WORKERS = 2
 WORKERS_FOR_ALL = 3
 """Slow tests often wait for a timeout, so two workers would leave two cores partly idle."""
-QUICK = "not slow and not external"
+_NOT_QUICK = ("slow", "external", "before_release")
+QUICK = " and ".join(f"not {marker}" for marker in _NOT_QUICK)
 _MARKS_WHOLE_MODULE = re.compile(r"^pytestmark = (\[\s*([\w.]+,\s*)*)?pytest\.mark\.(slow|external)\b", re.MULTILINE)
 _UNUSED_PLUGINS = ("anyio", "schemathesis")
 """These come with packages that the tests use. Each process would import them, and call their hooks for every test."""
@@ -155,7 +156,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 def is_quick(item: pytest.Item) -> bool:
     """Whether the quick run has this test."""
-    return not (item.get_closest_marker("slow") or item.get_closest_marker("external"))
+    return not any(map(item.get_closest_marker, _NOT_QUICK))
 
 
 def mark_slow_variants(items: list[pytest.Item]) -> None:

@@ -37,7 +37,6 @@ def test_long(): pass
 
 def test_page(browser): pass
 
-@pytest.mark.slow
 @pytest.mark.before_release
 def test_variant(): pass
 """
