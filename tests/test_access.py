@@ -296,6 +296,7 @@ def test_the_size_of_the_matrix(capsys: pytest.CaptureFixture[str]) -> None:
     assert size >= 900
 
 
+@pytest.mark.slow
 async def test_a_probe_gets_a_yes_or_no_without_a_login_and_the_reasons_only_with_one() -> None:
     async with closed_node() as (service, server):
         application = application_of(service)
@@ -520,6 +521,7 @@ async def test_a_login_ends_with_its_password() -> None:
         assert (await somebody.ask("TOPIC LIST"))[0].startswith("ERR UNAUTHENTICATED ")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("port", ["line", "http"])
 @pytest.mark.parametrize("user", ["ALTER-cluster-", "admin"])
 async def test_a_deleted_user_does_not_make_itself_again_with_a_line_that_waited(user: str, port: str) -> None:

@@ -83,6 +83,7 @@ signal.signal(signal.SIGHUP, signal.SIG_IGN)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("owner", ["os.getpgrp()", "shell"], ids=["after Ctrl-Z and bg", "started with &"])
 def test_a_job_in_the_background_is_not_suspended_and_reads_in_the_foreground(owner):
     assert printed(JOB_CONTROL.replace("FIRST_OWNER", owner), start_new_session=True) == "typed"

@@ -33,6 +33,7 @@ def test_the_output_is_that_of_rich(monkeypatch, setting, is_forced):
         assert ours.getvalue() == console.file.getvalue()
 
 
+@pytest.mark.slow
 def test_a_command_at_a_terminal_and_completion_import_no_slow_package():
     code = (
         "import sys, yakt.cli.completion, yakt.client.one_shot, yakt.client.invocation, yakt.client.shell.render;"

@@ -212,7 +212,7 @@ async def test_a_watch_continues_at_another_node(server: Server) -> None:
             assert (event.offset, event.pairs["name"]) == (2, "b")
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
 @pytest.mark.parametrize("answers", [False, True])
 async def test_a_watch_leaves_a_node_that_hangs(server: Server, monkeypatch: pytest.MonkeyPatch, answers: bool) -> None:
     """One that never answers, and one that stops during a watch, as a suspended process does."""

@@ -277,6 +277,7 @@ WITNESSES = {
 """A history that shows each bug, because searching for all of them takes minutes. `--bug NAME` does search."""
 
 
+@pytest.mark.slow_variants(quick=4)
 @pytest.mark.parametrize("bug", BUGS)
 def test_the_model_catches_a_deliberate_bug(bug):
     history = parse_history(WITNESSES[bug])
@@ -305,6 +306,7 @@ def test_shortening_leaves_only_the_steps_that_matter():
         assert str(shorten(history, lambda result: result.violation)) == "replicas=3: demote 12, stop 11"
 
 
+@pytest.mark.slow
 def test_a_search_prints_a_failure_that_can_be_replayed(capsys):
     bug = "--bug=election-always-unclean"
     assert main([bug, "--histories=60"]) == 1

@@ -101,7 +101,7 @@ async def test_who_sends_half_a_request_or_nothing_is_disconnected(server: Serve
     assert await server.is_alive()
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
 async def test_who_reads_nothing_is_disconnected(server: Server) -> None:
     stream = await server.connect()
     with contextlib.suppress(trio.BrokenResourceError):

@@ -64,6 +64,7 @@ def test_a_repair_is_counted(tmp_path):
         until(lambda: "\nyakt_storage_repairs_total 1.0\n" in leader.get("/metrics").body)
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_an_unclean_election_is_counted_and_the_history_explains_it(tmp_path):
     with open_nodes(tmp_path, count=1) as nodes:

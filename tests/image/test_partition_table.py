@@ -41,6 +41,7 @@ def test_a_replica_that_goes_and_comes_back_is_there_once() -> None:
         assert [row.adding for row in cluster.image.partitions.having(REASSIGNING)] == [(2,)]
 
 
+@pytest.mark.slow
 def test_one_deletion_sweeps_only_a_bounded_number_of_keys(monkeypatch) -> None:
     cluster, brokers = Cluster(), range(1, 11)
     for broker_id in brokers:

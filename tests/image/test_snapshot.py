@@ -57,6 +57,7 @@ def test_batches_are_slices_of_bounded_size() -> None:
     assert len(groups) >= 5
 
 
+@pytest.mark.slow
 def test_remembered_requests_are_split_into_records_of_bounded_size() -> None:
     cluster = Cluster()
     for number in range(6_000):

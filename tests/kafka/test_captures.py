@@ -39,6 +39,7 @@ def exchanges(directory: Path) -> Iterator[tuple[str, Api, int, str, str, Any]]:
                     yield where, api, entry["version"], way, entry[way], entry["decoded"][way]
 
 
+@pytest.mark.slow
 def test_recorded_frames_are_decoded_and_encoded_as_by_kafka(kafka_wire: Path) -> None:
     count = 0
     for where, api, version, way, text, decoded in exchanges(kafka_wire):

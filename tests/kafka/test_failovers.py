@@ -280,7 +280,7 @@ def _check(player: TranscriptPlayer, leader_id: int, epoch: int) -> None:
     assert raft_client.high_watermark > start
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
 @pytest.mark.parametrize("release", ["3.9.1", "4.3.1"])
 async def test_the_leader_is_killed_and_the_next_one_shuts_down(
     release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock

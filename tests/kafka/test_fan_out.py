@@ -47,7 +47,7 @@ def slow_responses(monkeypatch, autojump_clock):
     monkeypatch.setattr(Dispatcher, "_encode_fetch", lambda *given: autojump_clock.jump(RESPONSE_S) or encode(*given))
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
 @pytest.mark.parametrize("is_direct", [True, False], ids=["fan-out", "a task each"])
 async def test_an_idle_leader_never_makes_a_broker_wait(server, slow_responses, is_direct):
     """The responses need many slices. The last broker has its record as soon as the leader has done that work."""

@@ -271,6 +271,7 @@ async def fill(server: KafkaServer, records: int) -> None:
             assert isinstance(result, Answer)
 
 
+@pytest.mark.slow
 async def test_heartbeats_are_answered_while_other_clients_use_all_memory(
     server: KafkaServer, autojump_clock: trio.testing.MockClock
 ) -> None:

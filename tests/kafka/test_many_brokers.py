@@ -184,6 +184,7 @@ async def test_a_heartbeat_does_not_wait_for_a_crowd_of_requests(server: KafkaSe
     assert passes.seconds < 0.05
 
 
+@pytest.mark.slow
 async def test_a_known_client_does_not_wait_behind_the_first_requests_of_many_others(
     server: KafkaServer, slow_responses: None
 ) -> None:
@@ -199,6 +200,7 @@ async def test_a_known_client_does_not_wait_behind_the_first_requests_of_many_ot
         assert trio.current_time() - began < 0.25
 
 
+@pytest.mark.slow
 async def test_a_request_does_not_wait_behind_the_fetches_of_all_brokers(server, monkeypatch, autojump_clock) -> None:
     read_fetch, request = translation.read_fetch, connections.ApiVersionsRequest("a", "1")
     monkeypatch.setattr(translation, "read_fetch", lambda *given: autojump_clock.jump(0.001) or read_fetch(*given))
@@ -374,6 +376,7 @@ async def test_a_snapshot_is_named_only_to_a_broker_that_has_a_place(
     ]
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("needs_snapshot", [False, True], ids=["log", "snapshot"])
 @pytest.mark.parametrize("broker_is", ["new", "restarted", "sending heartbeats"])
 async def test_a_broker_that_cannot_register_without_the_log_waits_only_briefly_for_a_slot(

@@ -244,6 +244,7 @@ def read(directory: Path, release: str) -> list[Any]:
     return [json.loads(line) for line in (directory / f"probes-{release}.jsonl").read_text().splitlines()]
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("release", ["3.9.1", "4.3.1"])
 async def test_requests_that_kafkas_controllers_answered(
     release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock

@@ -63,6 +63,7 @@ async def play(
 
 
 # Heartbeats of version 2, which brokers sent to the 4.3.1 controllers, are sent in version 1.
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("release", ["3.9.1", "4.1.1", "4.3.1", "3.9.1-on-4.3.1", "4.1.1-on-4.3.1", "4.3.1-on-4.3.1"])
 async def test_start(release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock) -> None:
     async with running_server() as server:

@@ -26,6 +26,7 @@ async def quorum(request, nursery, autojump_clock):
     return quorum
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("node", [LEADER, FOLLOWER])
 async def test_a_disk_is_replaced_while_the_log_keeps_growing(quorum, node):
     quorum.replace_disk(OTHER)
@@ -47,6 +48,7 @@ async def test_a_replacement_outlasts_a_short_cut_between_its_two_changes(quorum
     assert "voters=[1,2,3]" in await quorum.clients[LEADER].text(f"QUORUM REPLACE id={OTHER}")
 
 
+@pytest.mark.slow_variants
 async def test_a_voter_is_not_removed_for_a_disk_that_does_not_catch_up(quorum):
     quorum.replace_disk(OTHER)
     await quorum.clients[OTHER].ask("SUMMARY timeout=20000")

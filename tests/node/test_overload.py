@@ -120,6 +120,7 @@ def test_commands_are_decided_while_many_partitions_of_a_dead_broker_are_moved(m
     assert any(row.leader == 1 for row in partitions.rows())
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("partitions", [1200, 3000])
 def test_a_dead_broker_is_fenced_although_new_topics_keep_giving_it_replicas(partitions: int) -> None:
     """Once it is fenced, there is no broker for the other topics. A small write is not held up meanwhile."""

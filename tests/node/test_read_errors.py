@@ -155,6 +155,7 @@ async def test_another_voter_is_asked_if_a_handover_fails(monkeypatch):
     assert cluster.elect().id == 4
 
 
+@pytest.mark.slow
 async def test_handovers_end_if_no_voter_can_read_its_log_and_are_tried_again_in_a_later_incident(monkeypatch):
     monkeypatch.setattr(failed_fetches, "FORGET_ROUNDS", 10)
     cluster, (first, other) = await with_lagging_follower()

@@ -199,7 +199,7 @@ async def test_a_node_keeps_serving_while_every_read_fails():
     check_start(one.node)
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
 @pytest.mark.parametrize("is_real", [False, True], ids=["false alarm", "damage"])
 @pytest.mark.parametrize("seed", seeds(1, 4, 12))
 async def test_a_power_failure_at_any_point_of_a_repair_loses_nothing(seed, is_real):

@@ -64,6 +64,7 @@ def test_an_election_before_the_leader_has_recovered_counts_only_if_it_is_unclea
     assert counts(logs) == [count] * 3
 
 
+@pytest.mark.slow
 def test_many_automatic_elections_are_all_counted_in_a_few_short_messages():
     cluster, logs = with_offline_partitions(3000)
     do(cluster, "BROKER FENCE 12", "CONFIG SET topic/t unclean.leader.election.enable=true")

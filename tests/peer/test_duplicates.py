@@ -162,6 +162,7 @@ def test_a_late_answer_of_a_process_that_has_ended_proves_nothing():
     assert detector.reasons(4 + FORGET_S) == {}, "the old process has stopped answering"
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("changes", [{"directory_id": b"d" * 16}, {"incarnation": ZERO_UUID}], ids=["disk", "release"])
 async def test_another_directory_or_a_hello_without_an_incarnation_is_no_duplicate(machines, changes):
     machines.boot("10.0.0.2")

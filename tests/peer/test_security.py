@@ -86,7 +86,7 @@ async def connect(
     return nodes
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("one", "two", "encrypted"),
     [

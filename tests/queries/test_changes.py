@@ -155,6 +155,7 @@ def test_whole_states(cluster: Cluster) -> None:
     assert fetch(loaded, FetchChanges(end)).pairs == {"next": end, "high_watermark": end}
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.integers(0, 3)), max_size=30), st.data())
 def test_a_poller_that_follows_has_the_whole_state(steps: list[tuple[str, int]], data: st.DataObject) -> None:
     """Whatever happens in between, and wherever pages end."""

@@ -3,11 +3,14 @@
 import random
 from collections import Counter
 
+import pytest
+
 from tests.queries.clusters import random_cluster
 from yakt.metadata import queries as q
 from yakt.queries.answer import answer
 
 
+@pytest.mark.slow
 def test_partitions_below_their_minimum_are_counted_and_listed():
     total = 0
     for seed in range(40):

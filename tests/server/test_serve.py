@@ -42,6 +42,7 @@ def test_a_node_imports_only_what_its_configuration_needs() -> None:
     assert not [name for name in modules if name.startswith(("yakt.ops.command_config", "gssapi", "cryptography"))]
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 async def test_sighup_does_not_end_a_node_and_is_logged(tmp_path: Path) -> None:
     """A closed terminal, logrotate and `systemctl reload` send it; the leader was gone without a line."""

@@ -163,6 +163,7 @@ def create_topics_request(name: str, replicas: int = 3) -> topics.CreateTopicsRe
     return topics.CreateTopicsRequest((topics.CreatableTopic(name, 4, replicas),), 30_000)
 
 
+@pytest.mark.slow
 async def test_the_life_cycle_of_a_broker(tmp_path: Path) -> None:
     """Start, topics created through an Envelope, producer ids, a controlled shutdown, and a restart."""
     async with running_scenario(tmp_path) as scenario:

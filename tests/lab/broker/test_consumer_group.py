@@ -53,6 +53,7 @@ class Client:
                 self.owned |= self.told
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("seed", range(20))
 def test_no_partition_has_two_owners_and_in_the_end_each_has_one(seed: int) -> None:
     chance, topics, now = random.Random(seed), {}, 0.0

@@ -69,6 +69,7 @@ def test_the_ends_of_epochs() -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 @seed(1)
 @settings(max_examples=200)
 @given(

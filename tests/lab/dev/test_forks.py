@@ -53,6 +53,7 @@ assert not os.path.exists(f"/proc/{unused.pid}")
 """
 
 
+@pytest.mark.slow
 def test_a_fork_inherits_no_random_state_descriptor_handler_or_output():
     environment = os.environ | {"PYTHONUNBUFFERED": ""}
     printed = subprocess.check_output([sys.executable, "-c", PARENT], text=True, env=environment, timeout=120)

@@ -12,6 +12,7 @@ def test_whole_nodes_pass_all_checks(first: int) -> None:
     check(first, min(CHUNK, SEEDS // 4 - first), "full")
 
 
+@pytest.mark.slow
 def test_a_slow_flush_from_before_the_healing_is_not_taken_for_a_healthy_disk() -> None:
     check_in_one_site(6_000_044, "full")
 
@@ -20,6 +21,7 @@ def test_an_empty_node_is_not_part_of_a_lineage_that_only_refused_its_commands()
     check_in_one_site(6_002_340, "full")
 
 
+@pytest.mark.slow
 def test_an_empty_voter_stops_abstaining_if_the_first_leader_knows_its_disk() -> None:
     check_in_one_site(6_008_202, "full")
 

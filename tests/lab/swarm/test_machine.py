@@ -210,6 +210,7 @@ def test_the_same_seed_gives_the_same_run() -> None:
     assert lines("7") != lines("8")
 
 
+@pytest.mark.slow
 def test_chaos_affects_at_most_a_third_of_the_brokers() -> None:
     swarm = ready(brokers=9, chaos_s=1.0)
     kinds = set()

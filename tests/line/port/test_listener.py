@@ -403,6 +403,7 @@ async def test_clients_that_wait_and_send_long_lines_do_not_fill_the_memory(
     assert peak < mib_max * 2**20
 
 
+@pytest.mark.slow
 async def test_many_clients_that_send_a_long_script_are_slowed_down_and_not_disconnected() -> None:
     service = FakeService(held=True)
     async with serving(service, ClientLimits(held_size=3_000_000)) as server:
@@ -628,6 +629,7 @@ async def test_events_wait_for_a_long_reply() -> None:
         assert lines[-1].startswith("@w * topic")
 
 
+@pytest.mark.slow
 async def test_events_do_not_pile_up_for_a_client_that_does_not_read() -> None:
     service = FakeService()
     async with serving(service, ClientLimits(send_buffer=8192)) as server:

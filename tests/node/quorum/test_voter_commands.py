@@ -77,6 +77,7 @@ async def test_a_lost_disk_is_replaced_with_one_command_at_any_node() -> None:
             assert (await ok(quorum, 3, "HEALTH")).pairs["tolerates"] == 1
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("asked", [1, 2])
 async def test_a_script_can_repeat_what_it_asks_of_a_voter(asked: int) -> None:
     async with three_voters(others=[4]) as quorum:

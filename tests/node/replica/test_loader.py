@@ -54,6 +54,7 @@ def test_nothing_of_a_large_batch_is_seen_before_its_last_slice() -> None:
     assert seen == [(0, 0)] * 3 + [(len(LARGE), WHOLE_RECORDS_MAX)]
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     "batches",
     [

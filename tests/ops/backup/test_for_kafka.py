@@ -122,6 +122,7 @@ def test_the_next_steps_say_what_the_controllers_need_to_start(
     assert "controller.quorum.voters" in said
 
 
+@pytest.mark.slow
 def test_a_healthy_log_of_an_old_kafka_is_no_fault_but_a_node_is_warned_of_it(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

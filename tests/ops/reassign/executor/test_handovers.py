@@ -11,6 +11,7 @@ from yakt.ops.brokers.admin import Failure, Resource
 LOGS = ("logs", 0)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("target", [[2, 1], [2], [2, 3]])
 async def test_an_election_and_the_removal_of_the_leader_wait_for_the_follower(kafka, path, target):
     kafka.create("logs", [1, 2])
@@ -200,6 +201,7 @@ async def test_a_move_whose_records_are_never_committed_is_skipped(kafka, path, 
     assert (await apply_for(200, kafka, path)).status == 0
 
 
+@pytest.mark.slow
 async def test_a_move_waits_for_as_long_as_the_high_watermark_advances(kafka, path):
     kafka.create("logs", [1, 2])
     tail = kafka.tails[LOGS] = Tail(2, backlog=4000, copy_rate=10)

@@ -16,6 +16,7 @@ async def test_a_dead_follower_does_not_block_a_move(kafka, path, goal):
     assert all(one.leader == one.replicas[0] != 2 for one in kafka.topics["logs"])
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("advice", ["start that broker", "create a plan that drains it too"])
 async def test_a_move_that_an_older_controller_keeps_open_frees_its_place_and_its_throttle(kafka, path, advice):
     kafka.needs_full_isr = True
