@@ -45,9 +45,9 @@ def short_way_behind(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def fill(server: KafkaServer) -> None:
-    """Write 1,500 records of about 100 bytes. Registrations would take far longer: each looks at all brokers."""
+    """Write 1,500 records, 415 KB in all. Registrations would take far longer: each looks at all brokers."""
     for first in range(1000, 2500, 100):
-        lines = [f"CONFIG SET client-metrics/m{one} metrics={'m' * 60}" for one in range(first, first + 100)]
+        lines = [f"CONFIG SET client-metrics/m{one} metrics={'m' * 235}" for one in range(first, first + 100)]
         results = await server.service.submit_all(list(map(parse, lines)))
         assert all(isinstance(result, Answer) for result in results)
 
