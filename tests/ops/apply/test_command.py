@@ -39,6 +39,7 @@ def test_each_unreachable_host_is_named(in_cluster):
     assert named == ["n1", "n2", "n3", "b2"]
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("file", "old", "new", "words"),
     [

@@ -63,6 +63,7 @@ def change(hosts, server, **changes):
     found[server] = attrs.evolve(found[server], **changes)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("option", ["--yes", "--dry-run"])
 def test_a_disabled_service_is_not_known_to_match(goal, hosts, nodes, option):
     assert yakt(f"apply cluster {option}").endswith(MATCH)
@@ -76,6 +77,7 @@ def test_a_dry_run_finds_no_match_unless_the_brokers_reject_the_old_key(nodes, f
     assert yakt("apply cluster --dry-run", status=5).endswith(str(failure))
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("failure", [StoppedError("why"), ConfigError(["why"]), OSError("why")], ids=repr)
 def test_no_failure_after_a_switch_has_the_status_of_a_refusal(goal, hosts, nodes, failure):
     def switch(servers):

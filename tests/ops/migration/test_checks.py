@@ -23,6 +23,7 @@ def pem_stores(issued):
     return f"{TLS}{types}ssl.keystore.location=store\nssl.truststore.location={issued.root.pem}\n"
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     ("hosts", "days", "words"),
     [((), 50, "is for no host"), (("other",), 50, "is for other, and not for node"), (("k1",), -1, "has expired")],

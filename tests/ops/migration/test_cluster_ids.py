@@ -66,6 +66,7 @@ def test_the_machine_record_tells_all_ids_apart(tmp_path):
         assert record.had_log()
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("cluster_id", ["kafka.broker", (PRINTABLE * 3)[:255]], ids=["as for brokers", "longest"])
 def test_only_the_certificate_of_a_node_is_valid_for_it(tmp_path, cluster_id):
     def fields(name):

@@ -110,6 +110,7 @@ def test_every_security_property_of_kafka_is_classified(machine, stores):
             assert is_obstacle(prefix + key, "${env:X}") == (not re.fullmatch(NEVER_NEEDED, key, re.VERBOSE)), key
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("key", "harmless", "harmful"),
     [
@@ -140,6 +141,7 @@ def test_settings_that_the_node_does_not_need_may_be_unknown(check):
     assert "not checked" not in check(f"{SECURED}{unknown}listener.name.ctrl.ssl.cipher.suites=\n", 0)
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("written", "records", "words", "missing"),
     [
@@ -210,6 +212,7 @@ def test_a_listener_that_only_brokers_reach_can_be_accepted_without_a_new_super_
     machine.run("check-config node3001.toml --from-kafka copy", 0)
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("properties", "old", "new", "words"),
     [
@@ -231,6 +234,7 @@ def test_the_file_of_the_node_is_judged_as_it_is_now(machine, check, properties,
     assert words in machine.check(5)
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("properties", "records", "status", "is_written"),
     [
@@ -276,6 +280,7 @@ def test_ignore_acls_is_an_obstacle_once_the_log_has_acls(machine, check):
     assert "ACLs that would not be enforced" in machine.check(5)
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize(
     ("properties", "asks"),
     [
@@ -372,6 +377,7 @@ OWN_CLIENT_AUTH = "listener.name.ctrl.ssl.client.auth"
 TLS13 = "ssl.enabled.protocols=TLSv1.3\n"
 
 
+@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
     ("properties", "setting", "other"),
     [

@@ -120,6 +120,7 @@ def test_the_printed_commands_install_each_file_where_the_settings_expect_it(cap
     assert installed["USER"] > stores("cluster/clients/shop/client.properties")
 
 
+@pytest.mark.slow_variants
 @pytest.mark.parametrize("host", ["h1", "127.0.0.1"])
 def test_the_steps_say_what_to_expect_and_where_to_type(host, capsys):
     assert init(hosts=host, brokers=host) == main(["init", "cluster", "--add-clients", "shop"]) == 0
