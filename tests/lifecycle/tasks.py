@@ -6,6 +6,7 @@ from tests.lifecycle import application, software
 from tests.lifecycle.cluster import BROKERS
 from tests.support import manual
 from tests.support.polling import eventually
+from yakt.ops.backup.starting import START_SERVICE
 
 
 def set_up(cluster, wheel, kafka=None, *, release_version="3.9"):
@@ -130,11 +131,32 @@ def try_backup(cluster):
     assert (application.TOPIC in cluster.operator.type(script, after="")) == cluster.has_brokers
 
 
+def stop_and_start(cluster):
+    """The steps of "Stop and start the whole cluster" in docs/operations.md."""
+    operator = cluster.operator
+    cluster.hosts["shop"].sudo("systemctl stop shop")
+    for host in BROKERS:
+        operator.type("sudo systemctl stop kafka", host)
+        assert "timeout" not in cluster.hosts[host].sudo("systemctl show --property=Result kafka")
+    for host in cluster.nodes:
+        operator.type("sudo systemctl stop yakt", host)
+
+    for host in cluster.nodes:
+        operator.type("sudo systemctl start yakt", host)
+    cluster.wait_for("health", "ready=true")
+    for host in BROKERS:
+        operator.type("sudo systemctl start kafka", host)
+    cluster.wait_for("partition list --under-replicated", "count=0")
+    operator.type("yakt partition elect")
+    cluster.hosts["shop"].sudo("systemctl start shop")
+
+
 def recover_quorum(cluster):
     # The survivor stops last, so that no other log is more recent.
     for host in reversed(cluster.nodes):
         cluster.operator.type("sudo systemctl disable --now yakt", host)
-    cluster.operator.follow_manual("backups.md", "Recover from quorum loss")
+    assert START_SERVICE in cluster.operator.follow_manual("backups.md", "Recover from quorum loss", 0)
+    cluster.operator.follow_manual("backups.md", "Recover from quorum loss", 1, 2)
 
 
 def restore(cluster):
@@ -147,7 +169,8 @@ def restore(cluster):
     source = "monday.backup"
     if cluster.has_brokers:
         source += f" --newer {_copy_most_recent_log(operator)}"
-    operator.follow_manual("backups.md", "Restore one node", 1, 2, broker11=source)
+    assert START_SERVICE in operator.follow_manual("backups.md", "Restore one node", 1, broker11=source)
+    operator.follow_manual("backups.md", "Restore one node", 2)
     assert "User:later" not in cluster.wait_for("acl list", "User:CN=shop")
 
 

@@ -46,6 +46,7 @@ def whole_life(wheel_of_0_9, new_wheel):
         ("raise the feature levels", tasks.raise_feature_levels),
         ("renew the certificates", certificate_tasks.renew),
         ("outlive and renew them", certificate_tasks.renew_after_expiry),
+        ("stop and start everything", tasks.stop_and_start),
         ("back up", tasks.back_up),
         ("rotate the CA", certificate_tasks.rotate_ca),
         ("add a broker", broker_tasks.add, kafka),
