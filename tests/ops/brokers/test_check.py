@@ -8,7 +8,7 @@ from yakt.image.effective_configs import ConfigSource, EffectiveConfig
 from yakt.metadata.certificates import Validity
 from yakt.metadata.queries import CheckCluster
 from yakt.ops.brokers.check import check_cluster
-from yakt.ops.brokers.description import PERMISSIONS, Doubt, Inspection
+from yakt.ops.brokers.description import AUTHORIZER, PERMISSIONS, Doubt, Inspection
 from yakt.ops.brokers.model import LogDir
 
 CLUSTER = described([[11, 12]], count=2)
@@ -82,6 +82,26 @@ def test_no_command_stores_a_bound_that_falls_back_to_the_older_property():
 def test_no_command_overrides_the_file_of_a_broker_that_is_down():
     cluster = described([[11, 12, 13]], count=3, fenced=[13])
     assert changes(difference({MS: 9}, {MS: 5}, cluster=cluster)) == [f"name 12 {MS}=9"]
+
+
+def test_a_stored_override_of_one_broker_gets_its_own_command():
+    """A cluster default alone would not reach that broker."""
+    assert changes(difference({MS: 9}, {MS: 5}, source=ConfigSource.BROKER)) == [f"default {MS}=9", f"name 12 {MS}=9"]
+
+
+@pytest.mark.parametrize(
+    ("classes", "lacking"),
+    [(("A", ""), [12]), (("", "A", ""), [11, 13]), (("A", "B"), None), (("", ""), None)],
+)
+def test_a_broker_without_an_authorizer_is_a_risk_if_another_has_one(classes, lacking):
+    configs = [{AUTHORIZER: EffectiveConfig(name, ConfigSource.STATIC)} for name in classes]
+    finding = findings(configs=dict(enumerate(configs, 11))).get("broker_authorizer_missing", {})
+    assert finding.get("examples") == lacking
+
+
+def test_the_broker_with_the_fullest_volume_is_named_first():
+    log_dirs = {11: [disk(free=100)], 12: [disk("/a", 150), disk("/b", 10)]}
+    assert findings(log_dirs=log_dirs)["broker_disk_full"]["examples"] == [12, 11]
 
 
 def test_a_volume_is_full_from_85_percent_and_hidden_topics_are_not_named():

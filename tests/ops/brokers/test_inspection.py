@@ -1,27 +1,34 @@
 """What CHECK learns from each broker does not depend on whether its other questions were answered."""
 
+import pytest
+from msgspec.structs import replace
+
+from tests.ops.brokers.descriptions import described
 from yakt.kafka import apis
 from yakt.kafka.client import KafkaRefusalError
 from yakt.kafka.messages import configs, replicas
 from yakt.metadata.certificates import Validity
 from yakt.net.address import Address
-from yakt.ops.brokers.inspection import inspect_brokers
+from yakt.ops.brokers.description import Doubt
+from yakt.ops.brokers.inspection import answering_brokers, inspect_brokers
 
 BROKERS = {11: Address("b1", 9092)}
 CLUSTER_AUTHORIZATION_FAILED = 31
 
 
 class Links:
-    def __init__(self, certificate, error_code=0):
+    def __init__(self, certificate=None, error_code=0, key="log.retention.ms", total_bytes=100):
         self._certificate = certificate
         self._error_code = error_code
+        self._key = key
+        self._total_bytes = total_bytes
 
     async def ask_at(self, address, api, request):
         if api is apis.DESCRIBE_CONFIGS:
-            retention = configs.DescribedConfig(name="log.retention.ms", value="-1")
+            retention = configs.DescribedConfig(name=self._key, value="-1")
             result = configs.DescribeConfigsResult(self._error_code, configs=(retention,))
             return configs.DescribeConfigsResponse(results=(result,))
-        directory = replicas.DescribeLogDirsResult(log_dir="/data", total_bytes=100, usable_bytes=90)
+        directory = replicas.DescribeLogDirsResult(log_dir="/data", total_bytes=self._total_bytes, usable_bytes=90)
         return replicas.DescribeLogDirsResponse(results=(directory,))
 
     def certificate_at(self, address):
@@ -40,3 +47,18 @@ async def test_the_certificate_is_checked_without_the_permission_to_read_setting
     found = await inspect_brokers(Links(Validity(0, 1), CLUSTER_AUTHORIZATION_FAILED), BROKERS, 3)
     assert found.certificates == {11: Validity(0, 1)}
     assert [doubt.is_denial for doubt in found.doubts] == [True]
+
+
+@pytest.mark.parametrize(
+    ("links", "unknown"),
+    [(Links(key="message.max.bytes"), "its retention"), (Links(total_bytes=-1), "the size of its volumes")],
+)
+async def test_what_a_broker_leaves_out_of_its_response_is_a_doubt(links, unknown):
+    [doubt] = (await inspect_brokers(links, BROKERS, 3)).doubts
+    assert f"broker 11 does not report {unknown}" in doubt.text
+
+
+def test_a_broker_that_is_fenced_or_silent_is_not_waited_for_again():
+    cluster = described([[11, 12, 13]], count=3, fenced=[13])
+    cluster = replace(cluster, doubts=[Doubt("no answer", broker=12)])
+    assert list(answering_brokers(cluster)) == [11]

@@ -13,6 +13,7 @@ DEFAULTS = {
     11: {"log.retention.ms": -1, "log.cleanup.policy": "delete"},
     12: {"log.retention.ms": 1000, "log.cleanup.policy": "delete"},
     13: {"log.retention.ms": -1, "log.cleanup.policy": "compact"},
+    16: {"log.retention.ms": 1000, "log.cleanup.policy": "delete"},
 }
 
 
@@ -21,6 +22,7 @@ DEFAULTS = {
     [
         ((11,), (12,), {}, "log.retention.ms is 1000"),
         ((11, 12), (12, 11), {}, "log.retention.ms is 1000"),
+        ((16, 11), (12, 11), {}, "but broker 11 has -1"),
         ((11,), (12,), None, "log.retention.ms is 1000"),
         ((11,), (13,), {}, "log.cleanup.policy is compact"),
         ((11,), (14,), {}, "broker 14 is unknown"),
@@ -37,8 +39,8 @@ def test_only_a_default_that_may_decide_for_the_topic_is_warned_of(was, replicas
 
 
 def test_a_broker_that_is_down_is_warned_of_only_if_it_receives_a_partition():
-    entries = [Entry("orders", 0, (11, 16), (11, 15))]
-    assert with_absent_receivers(Retentions(DEFAULTS), entries).unknown == {16: "it is down"}
+    entries = [Entry("orders", 0, (11, 17), (11, 15))]
+    assert with_absent_receivers(Retentions(DEFAULTS), entries).unknown == {17: "it is down"}
 
 
 @pytest.mark.slow
