@@ -64,7 +64,7 @@ def test_a_brokers_snapshot_with_every_config_is_verified_and_restored(kafka_too
         capsys.readouterr()
         restore(cluster, [str(source)], tmp_path)
         is_dropped = load_image(source).config(2, "configured", "message.format.version") is None
-        assert is_dropped == (version >= "4.3")
+        assert is_dropped == (tuple(map(int, version.split("."))) >= (4, 2, 1))
         assert is_dropped == ("Kafka drops the configs" in " ".join("".join(capsys.readouterr()).split()))
         cluster.start(11)
         assert [row.pairs["value"] for row in cluster.ask("CONFIG GET topic/orders").rows] == ["777000"]

@@ -1,5 +1,6 @@
 """What `yakt init` refuses and prints because of other copies of the directory, and because of `yakt apply`."""
 
+import os
 import re
 import shutil
 import subprocess
@@ -21,7 +22,9 @@ def note_complete_run():
 
 
 @pytest.mark.external
-def test_a_copy_that_has_pulled_a_rotation_from_git_cannot_bring_the_old_keys_back():
+def test_a_copy_that_has_pulled_a_rotation_from_git_cannot_bring_the_old_keys_back(tmp_path, monkeypatch):
+    (tmp_path / "ssh").symlink_to(shutil.which("false"))  # Without the refusal, yakt apply would contact the hosts.
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     shutil.copytree(CLUSTER, "second")
     rotate()
     subprocess.run(
