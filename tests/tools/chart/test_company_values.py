@@ -9,6 +9,7 @@ import yaml
 from tests.tools.chart.control_plane import CHART, helm, need, released_chart
 from tests.tools.chart.objects import EVERYTHING, SECURE, objects_of, pods_of
 from tests.tools.chart.values import COMPANY
+from yakt import __version__
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 OWN = {"app.kubernetes.io/name": "yakt", "app.kubernetes.io/instance": "yakt"}
@@ -35,8 +36,8 @@ def notes(home: Path, values: Any) -> str:
     "values", [{}, {**SECURE, "podLabels": {"a": 1}, "backup": {**EVERYTHING["backup"], "secretName": "b"}}]
 )
 def test_without_the_new_values_the_objects_are_those_of_chart_0_3(tmp_path: Path, values: Any) -> None:
-    with_new_default = {**values, "minReadySeconds": 60}
-    assert render(tmp_path, values) == render(tmp_path, with_new_default, released_chart("02bb32f6", tmp_path))
+    with_new_defaults = {**values, "minReadySeconds": 60, "image": {"tag": __version__}}
+    assert render(tmp_path, values) == render(tmp_path, with_new_defaults, released_chart("02bb32f6", tmp_path))
 
 
 def test_common_labels_are_on_every_object_and_pod_but_in_no_immutable_field(tmp_path: Path) -> None:

@@ -125,6 +125,7 @@ def test_an_upgrade_from_chart_0_2_keeps_names_volumes_and_the_id(
     plane.make_namespace(namespace)
     values: dict[str, Any] = {**SECURE, "firstId": 9000, "settings": {"log": {"retention_ms": 86_400_000}}}
     values["minReadySeconds"] = 60  # The default has changed, which restarts no pod.
+    values["image"] = {"tag": "latest"}  # As the changelog advises. Otherwise the pods get the chart's own release.
     charts = [released_chart("0b50071", tmp_path), CHART]
     if alias:  # Chart 0.2.0 ignored an alias. In the end the volumes grow, and a second cluster is added.
         values = {alias: values}
@@ -206,7 +207,8 @@ def test_company_values_can_be_turned_on_and_off_after_an_upgrade_and_the_volume
     upgrade({**COMPANY, "commonLabels": {"team": "platform"}, "service": {"type": "NodePort"}})
     assert identity() == before
 
-    upgrade({"minReadySeconds": spec["minReadySeconds"]}, "--reset-values")
+    old_defaults = {"minReadySeconds": spec["minReadySeconds"], "image": {"tag": "latest"}}
+    upgrade(old_defaults, "--reset-values")
     assert (identity(), stateful_set()["spec"]) == (before, spec), "the pods do not refer to the deleted account"
     assert replace_a_pod()["spec"]["serviceAccountName"] == "default"
     assert plane.do("GET", f"{api}/services/yakt")["spec"]["type"] == "ClusterIP"
