@@ -40,8 +40,8 @@ def _wait_until_started(broker):
 
 
 def use_apply(cluster, wheel):
-    """The administrator gets the checkout's release, and all wheels in `dist`."""
-    software.install_yakt(cluster.admin)
+    """The administrator installs this wheel, as users do, and has all wheels in `dist`."""
+    software.install_yakt(cluster.admin, wheel)
     cluster.admin.run("mkdir -p dist; cp /mnt/*.whl dist")
     cluster.operator.uses_apply = True
     cluster.operator.words["VERSION"] = wheel.version
