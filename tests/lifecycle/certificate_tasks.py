@@ -112,14 +112,8 @@ def rotate_ca_by_steps(cluster):
     others = (*cluster.nodes, "b1", "b2", "shop")
     printed = "".join(operator.follow_step(step, only_on=others) for step in steps if step != trial)
 
-    # The operator has forgotten b3, and only the trial of the old key shows that.
-    said = cluster.admin.run(trial.script.replace("sleep 1", "break"))
-    assert re.findall(r"still works on (\w+)", said) == ["b3"]
-    for step in steps:
-        if step.hosts:
-            operator.follow_step(step, only_on=["b3"])
-    _roll(cluster, "13")
-    operator.follow_step(trial)
+    if cluster.has_brokers:
+        _find_forgotten_broker(cluster, steps, trial)
     for host in cluster.nodes:
         assert not _is_accepted(cluster, "stolen.pem", host)
         assert _is_accepted(cluster, "cluster/b1/broker11.pem", host)
@@ -128,6 +122,17 @@ def rotate_ca_by_steps(cluster):
     assert "super_user_password" in cluster.ask("check", check=False)
     assert "all-brokers" not in operator.follow_manual("security.md", "Lock out a stolen key")
     operator.follow_step(check)
+
+
+def _find_forgotten_broker(cluster, steps, trial):
+    """The operator has forgotten b3, and only the trial of the old key shows that."""
+    said = cluster.admin.run(trial.script.replace("sleep 1", "break"))
+    assert re.findall(r"still works on (\w+)", said) == ["b3"]
+    for step in steps:
+        if step.hosts:
+            cluster.operator.follow_step(step, only_on=["b3"])
+    _roll(cluster, "13")
+    cluster.operator.follow_step(trial)
 
 
 def rotate_ca(cluster):

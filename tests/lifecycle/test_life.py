@@ -75,6 +75,7 @@ def test_a_cluster_of_0_9_loses_no_record_in_its_life(hosts, wheel_of_0_9, new_w
         with cluster.task(name):
             task(cluster, *arguments)
     cluster.operator.apply("--dry-run")
+    tasks.try_backup(cluster)
 
     count = cluster.check_records()
     with capsys.disabled():

@@ -9,9 +9,26 @@ from tests.lifecycle import certificate_tasks, software, tasks
 from tests.lifecycle.cluster import Cluster
 from tests.lifecycle.typing_steps import steps_of
 
-pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.before_release]
+pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 
+def test_the_steps_work_on_nodes_without_brokers(hosts, new_wheel):
+    hosts.umask = 0o027  # as on a hardened machine
+    cluster = Cluster(hosts, has_brokers=False)
+    with cluster.task("set up", hand_edits=1):  # The job for Prometheus
+        tasks.set_up(cluster, new_wheel)
+    for name, task in (
+        ("renew the certificates", certificate_tasks.renew),
+        ("rotate the CA", certificate_tasks.rotate_ca_by_steps),
+        ("add a node", tasks.add_node),
+        ("move a node", tasks.move_node),
+        ("remove a node", tasks.remove_node),
+    ):
+        with cluster.task(name):
+            task(cluster)
+
+
+@pytest.mark.before_release
 def test_forgotten_hosts_are_found_in_a_renewal_and_in_a_rotation(hosts, new_wheel):
     faulthandler.cancel_dump_traceback_later()
     hosts.umask = 0o027
@@ -30,6 +47,7 @@ def test_forgotten_hosts_are_found_in_a_renewal_and_in_a_rotation(hosts, new_whe
     cluster.check_records()
 
 
+@pytest.mark.before_release
 def test_nodes_change_and_a_successor_of_all_starts_no_second_cluster(hosts, new_wheel):
     cluster = Cluster(hosts, has_brokers=False)
     tasks.set_up(cluster, new_wheel)

@@ -10,8 +10,8 @@ from tests.support import manual
 
 LOGIN = ". cluster/admin/env"
 _HOST = r"\b[nb][1-5]\b"
-_EDITS = re.compile(r"\bIn \S+, set\b|- Merge |\bAdd the job\b|\bsed -i|>>|<<")
-"""How `yakt init` asks for an edit, and how a script makes one."""
+_EDITS = re.compile(r"\bIn \S+, set\b|- Merge |\bAdd the job\b|\bsed -i|>>(?! /var/lib/yakt-machine/)|<<")
+"""How `yakt init` asks for an edit, and how a script makes one. A machine's record has no settings to edit."""
 
 
 class Step(NamedTuple):
