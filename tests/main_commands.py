@@ -1,6 +1,8 @@
 """One short run of the fixture and of each main command. test_versions.py runs this with the lowest versions."""
 
+import os
 import re
+import shutil
 import subprocess
 import tomllib
 from contextlib import contextmanager
@@ -60,7 +62,9 @@ def test_the_fixture(tmp_path):
     assert "1 passed" in run_pytest(tmp_path)
 
 
-def test_every_command_that_the_help_lists(tmp_path):
+def test_every_command_that_the_help_lists(tmp_path, monkeypatch):
+    (tmp_path / "ssh").symlink_to(shutil.which("false"))  # If --skip broke, yakt apply would contact the hosts.
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     yakt = Commands(tmp_path)
     yakt.run("example-config --nodes 1 conf")
     yakt.run("check-config conf/node1.toml")
