@@ -14,8 +14,8 @@ def with_small_log(config: Config) -> Config:
     return attrs.evolve(config, log=log)
 
 
-async def fill_until_trimmed(cluster: KafkaCluster) -> None:
-    """Write records until every node has deleted the beginning of its log.
+async def fill_until_trimmed(cluster: KafkaCluster, offset: int = 0) -> None:
+    """Write records until every node has deleted the beginning of its log, including `offset`.
 
     A long `reason=` fills the log, but is not in snapshots.
     """
@@ -28,6 +28,6 @@ async def fill_until_trimmed(cluster: KafkaCluster) -> None:
             await ask(
                 cluster.client, f"CONFIG SET group/g consumer.session.timeout.ms={timeout_ms} reason={'x' * 1000}"
             )
-            if all([(await client.ask("STATUS")).pairs["log_start"] for client in clients]):
+            if all([(await client.ask("STATUS")).pairs["log_start"] > offset for client in clients]):
                 return
-    raise AssertionError("the nodes have not deleted anything")
+    raise AssertionError(f"the nodes have not deleted offset {offset}")

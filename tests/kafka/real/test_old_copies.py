@@ -96,9 +96,7 @@ def test_a_broker_stays_refused_until_the_advice_is_followed(kafka_tools, tmp_pa
         end = log_end(cluster, 11)
         cluster.pause(11)
         cluster.start(3)
-        for number in range(end.offset):
-            cluster.ask(f"CONFIG SET client-metrics/m metrics={number} reason={'x' * 1000}")
-        cluster.call(fill_until_trimmed, cluster)
+        cluster.call(fill_until_trimmed, cluster, end.offset)
         third = cluster.processes.node(3)
         eventually((third.config.node.data / fmt.FOREIGN_LOGS).exists)
         assert cluster.ask("STATUS").pairs["log_start"] > end.offset
