@@ -3,6 +3,7 @@
 import shlex
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -108,6 +109,7 @@ def test_brokers_keep_their_ids_if_their_list_was_edited(old):
 def test_yakt_certs_renews_after_a_rotation_by_hand_but_not_with_the_replaced_ca(old):
     old("init cluster --hosts n1 --brokers b1 --release-version 4.2")
     ADMIN.rename("backup")
+    time.sleep(1)  # Certificates have whole seconds. Of two CAs from one second, either could be the replaced one.
     old("certs new cluster/admin 1=n1 --broker 11=b1 --user admin --user prometheus")
     (ADMIN / "init.toml").write_text("[")
     assert "node1.pem: valid for 365 days" in yakt("certs renew cluster/admin")
