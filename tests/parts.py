@@ -42,7 +42,7 @@ PARTS = {
         *_real("check follow formatted from_kafka kraft_version migration moves same_answers shared_directory voters"),
     ),
     "companies": _real("company_acls company_combined company_id company_kerberos company_tls company_tokens"),
-    "restores": _real("backups empty_cluster old_copies restored_controllers restores way_back"),
+    "restores": _real("backups empty_cluster old_copies restored_controllers restored_settings restores way_back"),
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
     "kubernetes": ("tests/machines/kubernetes/",),
