@@ -51,7 +51,7 @@ def test_leaders_replicas_and_brokers_are_the_newer_ones_and_configs_the_backups
     cluster.do(c.ReassignPartition("t", 1, (3, 1)))
     cluster.do(c.AllocateProducerIds(1, epoch))
     configure(cluster, "topic", "t", "retention.ms", "1")
-    configure(cluster, "topic", "t", "cleanup.policy", "compact")
+    configure(cluster, "topic", "t", "max.message.bytes", "777")
     image = merge(backup, cluster.image).image
     assert placement(image) == placement(cluster.image) != placement(backup)
     assert image.brokers.get(1).epoch == epoch != backup.brokers.get(1).epoch
@@ -64,7 +64,7 @@ def test_what_the_backup_lacks_is_kept_with_its_configs() -> None:
     cluster, backup = saved_cluster()
     cluster.broker(4)
     configure(cluster, "broker", "4", "log.retention.ms", "-1")
-    configure(cluster, "broker", "1", "log.retention.ms", "5")
+    configure(cluster, "broker", "1", "message.max.bytes", "777")
     cluster.topic("new", (4,))
     configure(cluster, "topic", "new", "retention.ms", "-1")
     cluster.do(c.AddPartitions("t", 3))

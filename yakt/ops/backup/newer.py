@@ -5,12 +5,12 @@ A backup cannot know where the records of a partition are now. If a stale ISR ma
 the other replicas truncate the records that it lacks. And a broker that a stale assignment does not list as a replica
 sets its copy aside. So these come from the newer metadata: brokers, the replicas, ISRs and leaders of partitions,
 producer ids, and feature levels, which brokers cannot lower. Topics and brokers that the backup lacks keep their
-configs. Everything else comes from the backup: configs, ACLs, users, quotas, tokens, and topics that were deleted
-since.
+configs, and so does every setting whose value in the backup could delete records (`kept_settings`). Everything else
+comes from the backup: configs, ACLs, users, quotas, tokens, and topics that were deleted since.
 """
 
-from collections.abc import Iterator
-from itertools import islice
+from collections.abc import Iterator, Mapping
+from itertools import chain, islice
 
 import attrs
 from msgspec.structs import replace
@@ -22,6 +22,8 @@ from yakt.image.image import MetadataImage
 from yakt.metadata import records as r
 from yakt.metadata.directories import UNASSIGNED
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, PartitionRow, TopicRow
+from yakt.ops.backup.kept_settings import BrokerFiles, Kept, is_new_broker, kept_settings
+from yakt.ops.backup.regained_access import RegainedAccess, regained_access
 
 _FROM_NEWER = (
     r.FeatureLevelRecord, r.RegisterBrokerRecord, r.RegisterControllerRecord, r.TopicRecord, r.PartitionRecord,
@@ -40,13 +42,20 @@ class Merged:
     """Partitions that exist only in the newer metadata, of topics that exist in both."""
     revived_topics: list[str]
     """Topics that exist only in the backup. They are restored empty, because the brokers have deleted their records."""
+    kept_settings: Mapping[ConfigKey, list[Kept]]
+    """The configs that do not go back to the backup, because brokers could then delete records."""
+    regained_access: RegainedAccess
 
 
-def merge(backup: MetadataImage, newer: MetadataImage) -> Merged:
-    """The backup with the brokers and partitions of `newer`, a later state of the same cluster."""
+def merge(backup: MetadataImage, newer: MetadataImage, files: BrokerFiles | None = None) -> Merged:
+    """The backup with the brokers and partitions of `newer`, a later state of the same cluster.
+
+    Without `files`, the defaults in the brokers' files are unknown.
+    """
+    settings = kept_settings(backup, newer, files or BrokerFiles())
     kept = sorted(name for name, topic in newer.topics.each() if backup.topic_by_id(topic.id) is None)
     revived = [topic for topic in backup.topics.rows() if newer.topics.get(topic.name) is None]
-    records = _records(backup, newer, revived)
+    records = chain(_records(backup, newer, revived), _records_of_kept(settings))
     batches = iter(lambda: list(islice(records, snapshot.BATCH_RECORDS_MAX)), [])
     image = snapshot.load(batches, newer.end_offset, newer.epoch, backup.timestamp_ms, newer.quorum_records)
     for broker_id in image.broker_ids():
@@ -59,11 +68,17 @@ def merge(backup: MetadataImage, newer: MetadataImage) -> Merged:
         for row in newer.partitions_of(topic)
         if row.partition >= saved.partitions
     ]
-    return Merged(image, kept, added, [topic.name for topic in revived])
+    return Merged(image, kept, added, [topic.name for topic in revived], settings, regained_access(backup, newer))
+
+
+def _records_of_kept(settings: Mapping[ConfigKey, list[Kept]]) -> Iterator[r.ConfigRecord]:
+    """The records that replace or delete the backup's values."""
+    for resource, kept in settings.items():
+        yield from (r.ConfigRecord(*resource, one.key, one.value) for one in kept)
 
 
 def _records(backup: MetadataImage, newer: MetadataImage, revived: list[TopicRow]) -> Iterator[r.Record]:
-    """The records of a snapshot of the merged metadata."""
+    """The records of a snapshot of the merged metadata, without the kept settings."""
     for record in snapshot.records(newer):
         if isinstance(record, _FROM_NEWER):
             yield record
@@ -94,8 +109,7 @@ def _is_newer_config(backup: MetadataImage, newer: MetadataImage, resource: Conf
         topic = newer.topics.get(name)
         return topic is not None and (is_minimum or backup.topic_by_id(topic.id) is None)
     if resource_type == BROKER_CONFIG:
-        is_new = name.isdecimal() and backup.brokers.get(int(name)) is None and newer.brokers.get(int(name)) is not None
-        return is_minimum or is_new
+        return is_minimum or is_new_broker(backup, newer, name)
     return False
 
 

@@ -30,6 +30,7 @@ from yakt.ops.backup.clock import check_clock, describe_clock, warn_if_ahead
 from yakt.ops.backup.only_voter import Survivor, name_in_other_files, name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
+from yakt.ops.backup.restore_report import LOST_SETTINGS
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.ops.backup.running_voters import Running, check_voters
 from yakt.ops.backup.starting import start_command
@@ -110,8 +111,8 @@ def run(arguments: argparse.Namespace) -> int:
         print(describe_clock(now_ms))
     advise(f"To read the records before them: yakt log {shlex.quote(str(directory / OLD_LOG))}")
     advise(f"Node {node_id} is the only voter now. Start it: {start_command(directory, node_id, arguments.config)}")
+    advise(f"Check the other nodes. {name_in_other_files(node_id)}")
     advise("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")
-    advise(name_in_other_files(node_id))
     return DONE
 
 
@@ -278,7 +279,11 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         lines.append(
             f"- This disk of node {me} never belonged to a voter: its log may end long before those of the voters."
         )
-    lines.append(f"- Writes that the lost voters acknowledged from offset {end} on are lost.")
+    lines.append(
+        f"- Writes that the lost voters acknowledged from offset {end} on are lost. {LOST_SETTINGS} If such a change "
+        "may be missing, stop all brokers before you start this node. Then repeat the change, and only then start "
+        "the brokers."
+    )
     if committed < end:
         lines.append(
             f"- Everything from offset {committed} on counts as committed from now on. The last records may never have "

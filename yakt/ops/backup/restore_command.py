@@ -21,12 +21,14 @@ from yakt.image.listener_names import DEFAULT_NAME, listener_names
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.state import IncompleteLogError
 from yakt.logfiles.streams import input_path
+from yakt.metadata.broker_properties import parse_properties
 from yakt.metadata.directories import is_directory_of_broker
 from yakt.ops.backup import for_kafka
 from yakt.ops.backup import restore_report as report
 from yakt.ops.backup.arguments import add_shared_arguments
 from yakt.ops.backup.backup_file import Backup, read_backup
 from yakt.ops.backup.clock import check_clock, describe_clock, warn_if_ahead
+from yakt.ops.backup.kept_settings import BrokerFiles
 from yakt.ops.backup.newer import Merged, merge
 from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
@@ -72,7 +74,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=input_path,
         metavar="PATH",
         help="roll back to the backup, but take brokers, replicas, ISRs and leaders from this data directory of a "
-        "broker or node, so that the brokers lose no records",
+        "broker or node, and keep its settings where those of the backup could delete records, so that the brokers "
+        "lose none",
     )
     parser.add_argument(
         "--partial",
@@ -127,7 +130,8 @@ def _restore_node(arguments: argparse.Namespace) -> int:
             ]
         )
     check_empty(config.node.data)
-    backup, latest, merged = _read_sources(arguments)
+    files = BrokerFiles(parse_properties(config.controller.broker_properties), config.controller.tiered_storage)
+    backup, latest, merged = _read_sources(arguments, files)
     old_cluster = None if backup.cluster in ("", config.cluster.id) else backup.cluster
     target = Target(config, config_path, way, old_cluster, old_cluster is None and _splits_servers(backup, config))
     if target.splits_servers:
@@ -155,14 +159,14 @@ def _restore_node(arguments: argparse.Namespace) -> int:
         warn_if_ahead(state.snapshot_id, now_ms, arguments.again)
     if way is Way.ALL_NODES:
         complain(report.warning_of_counting(arguments.again))
+    if merged is not None:
+        advise("\n".join(report.describe_merge(merged, latest)))
     drop_registrations_for_nodes(backup.image, _node_ids(config))
     with keeping_owner(config.node.data):
         restore(backup.image, state, config, _directory_id, only_voter)
     lines += report.describe_cluster(backup, target, state)
     if depends_on_clock and arguments.again is None:
         lines.append(describe_clock(now_ms))
-    if merged is not None:
-        lines += report.describe_merge(merged, latest)
     start = start_command(config.node.data, config.node.id, config_path)
     advise("\n".join([*lines, "", *report.next_steps(target, start)]))
     return DONE
@@ -222,7 +226,7 @@ def _warn(backup: Backup, latest: Backup, target: Target, asked: Collection[Node
     config = target.config
     may_have_brokers = target.old_cluster is None or config.kafka is not None
     if may_have_brokers and _kafka_brokers(latest, backup.cluster or config.cluster.id):
-        complain(report.warning_of_lost_records(latest))
+        _warn_of_losses(backup, latest)
     if target.old_cluster is not None and target.way is not Way.ALL_NODES:
         return
     if target.splits_servers:
@@ -238,6 +242,11 @@ def _warn(backup: Backup, latest: Backup, target: Target, asked: Collection[Node
             f"because {target.config_path} does not name them. Make sure that they are stopped, and stay stopped. "
             f"{_TO_TEST}."
         )
+
+
+def _warn_of_losses(backup: Backup, latest: Backup) -> None:
+    complain(report.warning_of_lost_records(latest))
+    complain(report.warning_of_settings(latest, is_compared=latest is not backup))
 
 
 def _directory_id() -> Uuid:
@@ -266,13 +275,15 @@ def _only_voter(image: MetadataImage, config: Config) -> Voter:
 def _restore_kafka(arguments: argparse.Namespace) -> int:
     directory: Path = arguments.kafka
     properties = for_kafka.check_directory(directory)
-    backup, latest, merged = _read_sources(arguments)
+    backup, latest, merged = _read_sources(arguments, BrokerFiles())
     for_kafka.check_backup(backup, directory, properties, is_static=arguments.static_quorum)
     state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again or 0)
     for_kafka.check_stopped(arguments, backup, properties.cluster_id, state)
     if _kafka_brokers(latest, properties.cluster_id):
-        complain(report.warning_of_lost_records(latest))
+        _warn_of_losses(backup, latest)
     for_kafka.warn_of_lost_marks(backup.image)
+    if merged is not None:
+        advise("\n".join(report.describe_merge(merged, latest)))
     if arguments.static_quorum:
         backup.image.voters = None
         backup.image.kraft_version = 0
@@ -283,13 +294,11 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
     lines = [held, f"New records start at offset {state.snapshot_id.offset}."]
     if merged is None:
         lines.append("Leaders and ISRs are those of the backup.")
-    else:
-        lines += report.describe_merge(merged, latest)
     advise("\n".join([*lines, "", *for_kafka.next_steps(backup, properties, is_static=arguments.static_quorum)]))
     return DONE
 
 
-def _read_sources(arguments: argparse.Namespace) -> tuple[Backup, Backup, Merged | None]:
+def _read_sources(arguments: argparse.Namespace, files: BrokerFiles) -> tuple[Backup, Backup, Merged | None]:
     """Read the sources. Returns what is restored, the source that ends last, and what --newer has changed."""
     is_for_kafka = arguments.kafka is not None
     try:
@@ -305,7 +314,7 @@ def _read_sources(arguments: argparse.Namespace) -> tuple[Backup, Backup, Merged
         return backup, backup, None
     latest = _read(arguments.newer, is_for_kafka=is_for_kafka)
     _check_newer(backup, latest)
-    merged = merge(backup.image, latest.image)
+    merged = merge(backup.image, latest.image, files)
     return attrs.evolve(backup, image=merged.image, cluster=backup.cluster or latest.cluster), latest, merged
 
 

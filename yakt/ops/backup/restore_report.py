@@ -1,20 +1,34 @@
 """What `yakt snapshot restore` tells the operator: its warnings, what it has restored, and what to do next. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
+from itertools import islice
 from pathlib import Path
 
 import attrs
 
 from yakt.config.settings import Config
 from yakt.ids import NodeId, format_uuid
+from yakt.metadata.printable import printable
+from yakt.metadata.retention import Loss
+from yakt.metadata.rows import ENTITY_KINDS, ConfigKey
 from yakt.ops.backup.backup_file import Backup, describe
+from yakt.ops.backup.kept_settings import Kept
 from yakt.ops.backup.newer import Merged
 from yakt.ops.backup.only_voter import name_in_other_files
+from yakt.ops.backup.regained_access import RegainedAccess
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.queries.in_words import numbers
 
 NAMES_SHOWN = 100
+SETTINGS_SHOWN = 100
+"""Lines about kept settings. Each names up to RESOURCES_SHOWN topics or brokers that keep the same value."""
+RESOURCES_SHOWN = 20
+LOST_SETTINGS = (
+    "A retention that was raised, a cleanup policy that was changed, or tiered storage that was turned on after that "
+    "goes back too, and the brokers then delete records."
+)
 REUSE = "offsets are used twice, and if-offset= can overwrite a change that it has not seen"
 
 
@@ -103,6 +117,22 @@ def warning_of_lost_records(latest: Backup) -> str:
     )
 
 
+def warning_of_settings(latest: Backup, *, is_compared: bool) -> str:
+    """A warning that settings from after the end of `latest` are lost. `is_compared`: it was given with --newer."""
+    if is_compared:
+        start = f"this restore has compared the backup's settings only with those at the end of {latest.path}"
+    else:
+        start = (
+            "this restore cannot compare the settings of topics and brokers with those that the brokers use now. "
+            f"They go back to the end of {latest.path}"
+        )
+    return (
+        f"warning: {start}. {LOST_SETTINGS} ACLs and users that were deleted after that come back. If such a change "
+        "may be missing, stop all brokers before you start a restored controller. Then repeat the change, and only "
+        "then start the brokers: docs/backups.md#check-the-settings-before-the-brokers-start"
+    )
+
+
 def describe_source(backup: Backup, directory: Path, node_id: int) -> str:
     """The time and the size of the metadata that the node gets."""
     held = describe(backup)
@@ -144,11 +174,69 @@ def describe_merge(merged: Merged, newer: Backup) -> Iterator[str]:
     ):
         if names:
             yield f"{what}: {_listed(names)}"
+    yield from _describe_kept(merged.kept_settings)
+    yield from _describe_access(merged.regained_access)
 
 
-def _listed(names: Sequence[str]) -> str:
-    more = f", and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
-    return ", ".join(names[:NAMES_SHOWN]) + more
+def _describe_kept(settings: Mapping[ConfigKey, list[Kept]]) -> Iterator[str]:
+    resources_of: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for (kind, name), kept in settings.items():
+        for one in kept:
+            resources_of[one.key, _why_kept(one)].append(f"{ENTITY_KINDS[kind]}/{name}")
+    if not resources_of:
+        return
+
+    yield "Settings that do not go back to the backup, because the brokers could then delete records or fail:"
+    for (key, why), resources in islice(resources_of.items(), SETTINGS_SHOWN):
+        yield printable(f"- {key[:200]} of {_listed(resources, RESOURCES_SHOWN)}: {why}.")
+    if hidden := sum(map(len, islice(resources_of.values(), SETTINGS_SHOWN, None))):
+        yield f"- {hidden} more settings are kept."
+    reasons = (one.reason for kept in settings.values() for one in kept)
+    if any(isinstance(reason, Loss) and not reason.is_certain for reason in reasons):
+        yield (
+            "The defaults in the brokers' files are unknown, unless a node is restored whose configuration has them in "
+            "broker_properties."
+        )
+    yield (
+        "If one of the newer values is the mistake that you want to undo, the brokers go on deleting records by it. "
+        "Set the value that you want as soon as the cluster serves."
+    )
+
+
+def _why_kept(kept: Kept) -> str:
+    match kept.reason:
+        case Loss(is_certain=True) as loss:
+            return f"going back would mean {loss.change}, so that {loss.effect}"
+        case Loss() as loss:
+            return f"going back would mean {loss.change}, which may delete records"
+        case None:  # The value can be a secret.
+            return "brokers cannot use the backup's value"
+        case other_key:
+            return f"{_value(kept.value)} instead of the backup's {_value(kept.in_backup)}, to fit {other_key}"
+
+
+def _value(value: str | None) -> str:
+    return "default" if value is None else value[:40]
+
+
+def _describe_access(access: RegainedAccess) -> Iterator[str]:
+    kinds = {
+        "ACLs that were deleted since the backup, and that come back": access.deleted_acls,
+        "DENY ACLs that were added since the backup, and that are removed": access.later_denials,
+        "Users that were deleted since the backup, and that come back": access.deleted_users,
+        "Users whose password was changed since the backup, and is the old one again": access.former_passwords,
+        "Delegation tokens that were revoked since the backup, and that come back": access.revoked_tokens,
+    }
+    for what, names in kinds.items():
+        if names:
+            yield printable(f"{what}: {_listed(names)}")
+    if any(kinds.values()):
+        yield "If one of these changes was made to lock somebody out, repeat it as soon as the cluster serves."
+
+
+def _listed(names: Sequence[str], shown: int = NAMES_SHOWN) -> str:
+    more = f", and {len(names) - shown} more" if len(names) > shown else ""
+    return ", ".join(names[:shown]) + more
 
 
 def next_steps(target: Target, start_command: str) -> Iterator[str]:
@@ -156,6 +244,14 @@ def next_steps(target: Target, start_command: str) -> Iterator[str]:
     config, others = target.config, target.other_voters
     they = " and ".join(f"node {voter}" for voter in others)
     yield "What to do next:"
+    if target.old_cluster is None and not target.splits_servers:
+        yield "- Never start a data directory from before the restore again."
+        yield (
+            "- Brokers that are still running load the restored metadata by themselves. They apply its settings, and "
+            "delete the data of topics that it does not have: stop them first if you need that data."
+        )
+    if target.way is Way.ONLY_VOTER or (target.way is Way.ONE_NODE and others):
+        yield f"- Check the other nodes. {name_in_other_files(config.node.id, str(config.peer.advertised))}"
     if target.way is Way.ALL_NODES and others:
         yield (
             f"- Restore the same file on {they} too, each with its own configuration, before you start any. Each must "
@@ -174,18 +270,10 @@ def next_steps(target: Target, start_command: str) -> Iterator[str]:
             "until all voters run: if one cannot, take it out of `voters`, empty all directories, and restore again."
         )
         yield "  If all run and there is no leader, stop them, empty the directories of the others, and start them."
-    if target.way is Way.ONLY_VOTER or (target.way is Way.ONE_NODE and others):
-        yield f"  {name_in_other_files(config.node.id, str(config.peer.advertised))}"
     if target.splits_servers:
         yield (
             "- When all nodes have the metadata, move __cluster_metadata-0 out of each server's log directories, and "
             "start the server as a broker only (docs/moving.md). Never put those logs back."
-        )
-    elif target.old_cluster is None:
-        yield "- Never start a data directory from before the restore again."
-        yield (
-            "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "
-            "that it does not have: stop them first if you need it."
         )
 
 

@@ -1,0 +1,69 @@
+"""Finds the access that was taken away after a backup, and that a restore of the backup gives back. Pure."""
+
+from collections.abc import Iterator
+
+import attrs
+
+from yakt.image.image import MetadataImage
+from yakt.metadata import acls
+from yakt.metadata.records import AccessControlEntryRecord
+from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
+
+
+@attrs.frozen
+class RegainedAccess:
+    """Descriptions in alphabetical order. None has a secret."""
+
+    deleted_acls: list[str]
+    later_denials: list[str]
+    """The DENY ACLs that only the newer metadata has."""
+    deleted_users: list[str]
+    former_passwords: list[str]
+    """The SCRAM credentials that were replaced."""
+    revoked_tokens: list[str]
+    """Delegation tokens that were removed or shortened, unless they have expired anyway."""
+
+
+def regained_access(backup: MetadataImage, newer: MetadataImage) -> RegainedAccess:
+    """Compare the ACLs, SCRAM credentials and delegation tokens of a backup with those of a later state."""
+    denials = (acl for acl in _acls_only_in(newer, backup) if acl.permission_type != acls.ALLOW)
+
+    deleted_users = []
+    former_passwords = []
+    for key, saved in backup.scram.each():
+        user = f"{saved.record.name} ({SCRAM_MECHANISMS.get(saved.record.mechanism, 'an unknown mechanism')})"
+        current = newer.scram.get(key)
+        if current is None:
+            deleted_users.append(user)
+        elif current.record.stored_key != saved.record.stored_key:
+            former_passwords.append(user)
+
+    return RegainedAccess(
+        deleted_acls=sorted(map(_describe, _acls_only_in(backup, newer))),
+        later_denials=sorted(map(_describe, denials)),
+        deleted_users=sorted(deleted_users),
+        former_passwords=sorted(former_passwords),
+        revoked_tokens=sorted(_revoked_tokens(backup, newer)),
+    )
+
+
+def _acls_only_in(image: MetadataImage, other: MetadataImage) -> Iterator[AccessControlEntryRecord]:
+    """ACLs are compared without their ids, because one that was deleted and added again has a new id."""
+    in_other = {acls.acl_of(row.record) for row in other.acls.rows()}
+    return (row.record for row in image.acls.rows() if acls.acl_of(row.record) not in in_other)
+
+
+def _describe(acl: AccessControlEntryRecord) -> str:
+    permission = acls.PERMISSION_NAMES.get(acl.permission_type, acl.permission_type)
+    operation = acls.OPERATION_NAMES.get(acl.operation, acl.operation)
+    prefix = "the prefix " if acl.pattern_type == acls.PREFIXED else ""
+    host = "" if acl.host == acls.WILDCARD else f" from {acl.host}"
+    return f"{permission} {operation} on {prefix}{acls.resource_text(acl)} for {acl.principal}{host}"
+
+
+def _revoked_tokens(backup: MetadataImage, newer: MetadataImage) -> Iterator[str]:
+    for token_id, saved in backup.tokens.each():
+        current = newer.tokens.get(token_id)
+        valid_until_ms = max(newer.timestamp_ms, 0 if current is None else current.record.expiration_timestamp)
+        if saved.record.expiration_timestamp > valid_until_ms:
+            yield f"{token_id} of {saved.record.owner}"
