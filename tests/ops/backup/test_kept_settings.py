@@ -286,9 +286,9 @@ def test_many_topics_make_a_short_report_and_few_comparisons(monkeypatch):
     backup = state({f"t{index}": "retention.ms=1" for index in range(3000)})
     newer = state({f"t{index}": f"retention.ms={2 + index % 120}" for index in range(3000)})
     lines = report(backup, newer)
-    assert len(lines) == 104
+    assert len(lines) == 105
     assert ", and 5 more: going back would mean 1 ms instead of 2 ms" in lines[2]
-    assert lines[-2] == "- 500 more settings are kept."
+    assert lines[-3] == "- 500 more settings are kept."
     assert next(calls) <= 2 * 120
 
 

@@ -235,9 +235,15 @@ class _Topics:
         mix = _Mix(backup, newer or {})
         if newer is not None:
             # The cleanup policy comes first, because it decides which limits have an effect.
-            mix = self._without_losses(mix, [TOPIC_POLICY])
+            if backup.get(TOPIC_POLICY) != newer.get(TOPIC_POLICY):
+                mix = self._without_losses(mix, [TOPIC_POLICY])
             mix = self._without_losses(mix, TOPIC_KEYS)
 
+        if TIERED in mix.kept or not self._is_valid(mix, _TOPIC_SETTINGS):
+            mix = self._made_to_fit(mix)
+        return [one for one in mix.kept.values() if one.value != one.in_backup]
+
+    def _made_to_fit(self, mix: _Mix) -> _Mix:
         if not self._is_valid(mix, [TIERED, TOPIC_POLICY]):
             obstacle = TOPIC_POLICY if self.has_tiered_storage else "remote.log.storage.system.enable"
             mix = mix.keeping([TIERED], obstacle)
@@ -249,7 +255,7 @@ class _Topics:
             # A topic that seems invalid even now probably relies on a default in the brokers' files.
             if _is_valid_topic(_only(keys, {**self.newer_defaults, **mix.newer}), self.has_tiered_storage):
                 mix = next((one for one in _repairs(mix, limit) if self._is_valid(one, keys)), mix)
-        return [one for one in mix.kept.values() if one.value != one.in_backup]
+        return mix
 
     def _without_losses(self, mix: _Mix, keys: Collection[str]) -> _Mix:
         merged = mix.merged
