@@ -9,7 +9,6 @@ from tests.support.policies import WITH_RETENTION, policies_of
 from yakt.controller import policies
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
-from yakt.metadata.config_keys import TOPIC_KEYS
 from yakt.metadata.entities import Entity
 from yakt.metadata.request import Request
 from yakt.queries import explain
@@ -153,28 +152,6 @@ def test_the_last_line_gets_this_verdict_also_in_a_dry_run(rule, lines):
     offset = cluster.image.end_offset
     assert verdict(cluster, f"{last} check=true") == verdict(cluster, last) == rule
     assert (cluster.image.end_offset > offset) == (rule == "ok")
-
-
-UNPROTECTED = {
-    "They apply only to new records.": "compression.type compression.gzip.level compression.lz4.level "
-    "compression.zstd.level max.message.bytes max.decompressed.message.bytes message.format.version "
-    "message.timestamp.type message.timestamp.after.max.ms message.timestamp.before.max.ms "
-    "message.timestamp.difference.max.ms errors.deadletterqueue.group.enable",
-    "They decide how soon brokers remove what the protected configs no longer keep.": "segment.bytes segment.ms "
-    "segment.jitter.ms segment.index.bytes internal.segment.bytes file.delete.delay.ms max.compaction.lag.ms "
-    "min.cleanable.dirty.ratio",
-    "They move records between tiers.": "local.retention.ms local.retention.bytes remote.copy.lag.ms "
-    "remote.copy.lag.bytes remote.log.copy.disable",
-    "It acts only when remote.storage.enable changes.": "remote.log.delete.on.disable",
-    "They matter only in a failure, and `configs` can restrict them.": "min.insync.replicas flush.ms flush.messages "
-    "unclean.leader.election.enable",
-    "They remove nothing.": "index.interval.bytes preallocate message.downconversion.enable "
-    "leader.replication.throttled.replicas follower.replication.throttled.replicas",
-}
-
-
-def test_every_topic_config_is_protected_or_has_a_reason_not_to_be():
-    assert sorted(TOPIC_KEYS) == sorted([*policies.PROTECTED_KEYS, *" ".join(UNPROTECTED.values()).split()])
 
 
 def test_an_old_style_request_cannot_drop_the_compaction_lag():

@@ -26,10 +26,10 @@ from typing import NamedTuple, TypeAlias
 
 from yakt.controller.decision import Decision, Pieces
 from yakt.errors import RefusedError
-from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION
+from yakt.image.effective_configs import known_defaults
 from yakt.image.state import State
+from yakt.metadata import retention
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
-from yakt.metadata.broker_properties import defaults_of
 from yakt.metadata.config_keys import TOPIC_KEYS, split_list
 from yakt.metadata.policies import ConfigRule, Meaning, TopicPolicy, describe_meaning, meaning_of
 from yakt.metadata.records import (
@@ -40,23 +40,13 @@ from yakt.metadata.records import (
     RemoveTopicRecord,
     TopicRecord,
 )
+from yakt.metadata.retention import TOPIC_POLICY
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, PartitionRow, TopicRow
 from yakt.metadata.settings import ControllerSettings
 
 PIECE_TOPICS = 2000
 """How many topics are compared with a new default before other work gets its turn."""
 CACHED_MAX = 1024
-_CLEANUP_POLICY = "cleanup.policy"
-_TIERED = "remote.storage.enable"
-_CLEANUP_OF = {
-    "retention.ms": "delete",
-    "retention.bytes": "delete",
-    "min.compaction.lag.ms": "compact",
-    "delete.retention.ms": "compact",
-}
-"""The configs that say how long records are kept, each with the cleanup policy under which it applies."""
-PROTECTED_KEYS = (_CLEANUP_POLICY, *_CLEANUP_OF, _TIERED)
-"""tests/controller/test_policies.py says of each other topic config why it needs no protection."""
 _KEY_OF_DEFAULT = {name: key for key, name in BROKER_SYNONYMS.items()}
 _ALL_BROKERS = (BROKER_CONFIG, "")
 
@@ -80,7 +70,7 @@ class PolicyJudge:
     def __init__(self, settings: ControllerSettings) -> None:
         self._policies = dict(enumerate(settings.topic_policies, 1))
         self._controller_ids = settings.controller_ids
-        self._in_files = _known_defaults(settings)
+        self._in_files = known_defaults(settings)
         expressions = [_expression_of(policy) for policy in settings.topic_policies]
         self._applies = {number: re.compile(one).match for number, one in enumerate(expressions, 1)}
         self._match_all = re.compile("".join(f"(?:(?={one})()|)" for one in expressions)).match
@@ -222,8 +212,8 @@ class PolicyJudge:
         Any replica can become the leader, and followers delete what their leader has deleted. So a default is a change
         for the worse only if it is worse than that of every present replica.
         """
-        cleanup_policy = self._in_force(state, {}, row.topic, broker, _CLEANUP_POLICY)
-        for key in PROTECTED_KEYS:
+        cleanup_policy = self._in_force(state, {}, row.topic, broker, TOPIC_POLICY)
+        for key in retention.TOPIC_KEYS:
             texts = [self._in_force(state, {}, row.topic, str(one), key) for one in (broker, *row.replicas)]
             new, *present = (None if text is None else meaning_of(key, text) for text in texts)
             if all(old != new and _can_delete_records(key, old, new, cleanup_policy) for old in present):
@@ -269,7 +259,7 @@ class PolicyJudge:
 
     def _brokers_that_differ(self, state: State, key: str) -> list[str]:
         """One broker for each combination of own defaults that matter for this config. "" stands for those without."""
-        names = (BROKER_SYNONYMS.get(key, ""), BROKER_SYNONYMS[_CLEANUP_POLICY])
+        names = (BROKER_SYNONYMS.get(key, ""), BROKER_SYNONYMS[TOPIC_POLICY])
         by_defaults: dict[tuple[str | None, ...], str] = {(None, None): ""}
         for broker in map(str, sorted({*state.broker_ids(), *self._controller_ids})):
             if own := state.configs_set(BROKER_CONFIG, broker):
@@ -288,7 +278,7 @@ class PolicyJudge:
             return
         policy = self._policies[number]
         if policy.protected and _can_delete_records(
-            key, old, new, self._in_force(state, changes, topic, broker, _CLEANUP_POLICY)
+            key, old, new, self._in_force(state, changes, topic, broker, TOPIC_POLICY)
         ):
             what = f"{key} cannot change from {describe_meaning(old)} to {describe_meaning(new)}"
             if None in (old_text, new_text):
@@ -304,11 +294,11 @@ class PolicyJudge:
         """The policies, brokers and keys for which a changed default could harm a topic that inherits it."""
         found = []
         # This nameless topic inherits everything, except that both retention and compaction apply to it.
-        with_cleanup = {**changes, ((TOPIC_CONFIG, ""), _CLEANUP_POLICY): "compact,delete"}
+        with_cleanup = {**changes, ((TOPIC_CONFIG, ""), TOPIC_POLICY): "compact,delete"}
         for (resource_type, name), default in changes:
             if resource_type != BROKER_CONFIG or (key := _KEY_OF_DEFAULT.get(default)) is None:
                 continue
-            assumed = changes if key == _CLEANUP_POLICY else with_cleanup
+            assumed = changes if key == TOPIC_POLICY else with_cleanup
             for broker in [name] if name else self._brokers_that_differ(state, key):
                 numbers = (one for one in self._policies if any(self._of_change(state, assumed, one, "", broker, key)))
                 found += [(number, broker, key) for number in numbers]
@@ -326,21 +316,31 @@ class PolicyJudge:
 
 
 def _restricts(policy: TopicPolicy, key: str) -> bool:
-    return (policy.protected and key in PROTECTED_KEYS) or any(rule.key == key for rule in policy.configs)
+    return (policy.protected and key in retention.TOPIC_KEYS) or any(rule.key == key for rule in policy.configs)
 
 
 def _can_delete_records(key: str, old: Meaning | None, new: Meaning | None, cleanup_policy: str | None) -> bool:
     """Whether a protected topic must not have this change. None is a value that is not known."""
-    if key == _TIERED:
-        return old == "true"  # Disabling tiered storage deletes the remote segments.
-    if key == _CLEANUP_POLICY:
-        return old is None or new is None or not {*split_list(str(new))} <= {*split_list(str(old))}
-    cleanup = _CLEANUP_OF.get(key)
-    if cleanup is None or new == math.inf or (cleanup_policy is not None and cleanup not in split_list(cleanup_policy)):
+    if key == retention.TIERED:
+        return retention.tiering_can_end(old == "true", new == "true")
+    if key == TOPIC_POLICY:
+        # A protected topic may not leave an unknown policy even for the empty one.
+        return old is None or retention.policy_can_remove_more(_words_of(old), _words_of(new))
+    if key not in retention.RULES:
         return False
-    if cleanup == "compact":
-        old, new = (int(TOPIC_KEYS[key].default) if one is None else one for one in (old, new))
-    return not (isinstance(old, int | float) and isinstance(new, int | float) and new >= old)
+
+    assert not isinstance(old, str)
+    assert not isinstance(new, str)
+    if retention.RULES[key].policy == "compact":
+        # Only policies take an unknown value for Kafka's default. Otherwise, no first delay could be set.
+        default = retention.RULES[key].default.default
+        old = default if old is None else old
+        new = default if new is None else new
+    return retention.limit_can_fall(key, old, new, None if cleanup_policy is None else split_list(cleanup_policy))
+
+
+def _words_of(cleanup_policy: Meaning | None) -> frozenset[str] | None:
+    return None if cleanup_policy is None else frozenset(split_list(str(cleanup_policy)))
 
 
 def _is_worse(rule: ConfigRule, old: Meaning | None, new: Meaning | None) -> bool:
@@ -350,16 +350,6 @@ def _is_worse(rule: ConfigRule, old: Meaning | None, new: Meaning | None) -> boo
     if rule.allowed or not (isinstance(old, int | float) and isinstance(new, int | float)):
         return True
     return new > old if new > rule.most else new < old
-
-
-def _known_defaults(settings: ControllerSettings) -> dict[str, str]:
-    """The values of topic configs that apply if the log has none, as far as the node knows them."""
-    known = {key: config.default for key, config in TOPIC_KEYS.items() if key not in BROKER_SYNONYMS}
-    known |= defaults_of(settings.broker_properties, {})
-    known[UNCLEAN_ELECTION] = str(settings.unclean_leader_election)
-    if settings.min_insync_replicas > 1:
-        known[MIN_INSYNC_REPLICAS] = str(settings.min_insync_replicas)
-    return known
 
 
 def is_protected(policies: Iterable[TopicPolicy], topic: str) -> bool:

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from yakt.image.state import State
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
+from yakt.metadata.broker_properties import defaults_of
 from yakt.metadata.config_keys import TOPIC_KEYS
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.metadata.settings import ControllerSettings
@@ -57,6 +58,16 @@ def static_configs(settings: ControllerSettings) -> dict[str, str]:
     }
     changed = {name: str(value).lower() for name, (value, default) in values_and_defaults.items() if value != default}
     return {**settings.broker_properties, **changed}
+
+
+def known_defaults(settings: ControllerSettings) -> dict[str, str]:
+    """The values of topic configs that apply if the log has none, as far as the node knows them."""
+    known = {key: config.default for key, config in TOPIC_KEYS.items() if key not in BROKER_SYNONYMS}
+    known |= defaults_of(settings.broker_properties, {})
+    known[UNCLEAN_ELECTION] = str(settings.unclean_leader_election)
+    if settings.min_insync_replicas > 1:
+        known[MIN_INSYNC_REPLICAS] = str(settings.min_insync_replicas)
+    return known
 
 
 def is_unclean_election_allowed(state: State, settings: ControllerSettings, topic: str) -> bool:

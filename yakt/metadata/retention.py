@@ -1,7 +1,11 @@
 """The settings that decide which records brokers keep, and what a change of them loses. Pure.
 
 `losses` is the only judge of such a change. Topic policies, warnings, `reassign`, `check`, `init`, `apply` and
-`restore` differ only in what they do about a loss.
+`restore` differ only in what they do about a loss. Policies need no words, so they ask the three questions from which
+`losses` is built: `limit_can_fall`, `policy_can_remove_more` and `tiering_can_end`.
+
+Only the records that a log has at the time of the change are judged. A change that makes later records take more space,
+such as less compaction or compression, also makes the log reach its `retention.bytes` sooner.
 
 A leader deletes records by its own retention, and its followers then delete them too. So the broker that keeps the
 least decides for every partition that it ever leads.
@@ -9,10 +13,10 @@ least decides for every partition that it ever leads.
 
 import math
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple, TypeAlias
 
-from yakt.metadata.config_keys import JAVA_BLANKS
+from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX
 
 CLEANUP_POLICY = "log.cleanup.policy"
 TOPIC_POLICY = "cleanup.policy"
@@ -26,7 +30,7 @@ such as a config provider's placeholder. Nobody may put Kafka's default in the p
 
 
 class Limit(NamedTuple):
-    """A number with which a broker keeps more records the higher it is. A negative one means that there is no limit."""
+    """A number with which a broker keeps more records the higher it is. A negative retention sets no limit."""
 
     key: str
     default: int
@@ -123,54 +127,73 @@ def losses_of_defaults(before: Values, after: Values) -> list[Loss]:
 
 
 def _losses(before: Values, after: Values, policy: frozenset[str] | None) -> Iterator[Loss]:
-    for key in KEYS:
+    changed = dict(before.items() ^ after.items())
+    for key in filter(changed.__contains__, KEYS):
         old_text = before.get(key)
         new_text = after.get(key)
-        if old_text == new_text:
-            continue
         if key == TOPIC_POLICY:
             loss = _loss_by_policy(_policy_in(before), _policy_in(after))
         elif key == TIERED:
             loss = _loss_by_tiering(_is_on(old_text), _is_on(new_text))
         else:
-            loss = _loss_by_limit(key, parse_limit(old_text), parse_limit(new_text), policy)
+            loss = _loss_by_limit(key, _limit_in(key, old_text), _limit_in(key, new_text), policy)
         if loss is not None:
             yield loss
 
 
 def _loss_by_limit(key: str, old: int | None, new: int | None, policy: frozenset[str] | None) -> Loss | None:
-    rule = RULES[key]
-    has_no_effect = rule.policy is not None and policy is not None and rule.policy not in policy
-    if has_no_effect or new == -1:
-        return None
-    if old is not None and new is not None and 0 <= old <= new:
+    if not limit_can_fall(key, math.inf if old == -1 else old, math.inf if new == -1 else new, policy):
         return None
 
+    rule = RULES[key]
     is_certain = old is not None and new is not None and (rule.policy is None or policy is not None)
-    change = f"{describe_limit(key, new)} instead of {describe_limit(key, old)}"
-    amount = "an unknown limit" if new is None else describe_limit(key, new)
-    return Loss(key, is_certain, change, f"brokers {rule.effect.format(amount)}")
+    new_words = describe_limit(key, new)
+    effect = rule.effect.format("an unknown limit" if new is None else new_words)
+    return Loss(key, is_certain, f"{new_words} instead of {describe_limit(key, old)}", f"brokers {effect}")
 
 
 def _loss_by_policy(old: frozenset[str] | None, new: frozenset[str] | None) -> Loss | None:
+    if not policy_can_remove_more(old, new):
+        return None
+
     change = f"{_describe_policy(new)} instead of {_describe_policy(old)}"
     if new is None:
         return Loss(TOPIC_POLICY, False, change, "brokers delete records by an unknown cleanup policy")
 
     gained = new if old is None else new - old
-    if not gained:
-        return None
     effects = "; ".join(f"brokers {effect}" for word, effect in _EFFECT_OF_POLICY.items() if word in gained)
     return Loss(TOPIC_POLICY, old is not None, change, effects)
 
 
 def _loss_by_tiering(was_on: bool | None, is_on: bool | None) -> Loss | None:
-    if was_on is False or is_on is True:
+    if not tiering_can_end(was_on, is_on):
         return None
     words = {True: "on", False: "off", None: "an unknown value"}
     is_certain = was_on is not None and is_on is not None
     effect = "brokers give up all records that are only in remote storage"
     return Loss(TIERED, is_certain, f"{words[is_on]} instead of {words[was_on]}", effect)
+
+
+# --- the rules. None stands for an unknown value.
+
+
+def limit_can_fall(key: str, old: float | None, new: float | None, policy: Collection[str] | None) -> bool:
+    """Whether a change of one of `RULES` can lose records under this cleanup policy. Infinity stands for no limit."""
+    needed_policy = RULES[key].policy
+    has_no_effect = needed_policy is not None and policy is not None and needed_policy not in policy
+    if has_no_effect or new == math.inf:
+        return False
+    return old is None or new is None or new < old
+
+
+def policy_can_remove_more(old: frozenset[str] | None, new: frozenset[str] | None) -> bool:
+    """Whether a change of the cleanup policy can add a way to remove records."""
+    return new is None or not new <= (old or frozenset())
+
+
+def tiering_can_end(was_on: bool | None, is_on: bool | None) -> bool:
+    """Whether a change of `TIERED` can give up the records in remote storage."""
+    return was_on is not False and is_on is not True
 
 
 # --- reading values
@@ -193,7 +216,14 @@ def parse_limit(text: str | None) -> int | None:
     """The number of a limit, with -1 for no limit. None if it is unknown."""
     if text is None or not _INTEGER.fullmatch(digits := text.strip(JAVA_BLANKS)):
         return None
-    return max(-1, int(digits))
+    number = int(digits)
+    return max(-1, number) if -LONG_MAX - 1 <= number <= LONG_MAX else None
+
+
+def _limit_in(key: str, text: str | None) -> int | None:
+    """Only the two retentions can be unlimited. Brokers cannot use a negative value of another limit."""
+    number = parse_limit(text)
+    return None if number == -1 and RULES[key].policy != "delete" else number
 
 
 def parse_policy(text: str) -> frozenset[str]:
@@ -244,7 +274,9 @@ def describe_limit(key: str, number: int | None) -> str:
 
 
 def _in_units(number: int, units: tuple[tuple[str, int], ...]) -> str:
-    fitting = [(name, size) for name, size in units if size <= max(number, 1)]
+    fitting = units
+    while fitting[0][1] > number and len(fitting) > 1:
+        fitting = fitting[1:]
     for name, size in fitting[:2]:
         if number % size == 0:
             return f"{number // size} {name if number == size else _plural(name)}"

@@ -45,6 +45,11 @@ def effective_values(properties: Mapping[str, str]) -> dict[str, Value]:
     return {key: value for key, value in values.items() if value is not None}
 
 
+def retention_values(values: Mapping[str, Value]) -> retention.Values:
+    """A broker's `effective_values` in the form that `retention.losses_of_defaults` judges."""
+    return {key: str(values[names[0]]) for key, names in retention.PROPERTIES_OF.items() if names[0] in values}
+
+
 def safest_value(key: str, values: Collection[Value]) -> Value | None:
     """The one of these values that keeps and accepts all records that the others do, if there is one."""
     if key in (TIMESTAMP_TYPE, _MIN_ISR.key):  # A higher min ISR keeps more records, but accepts fewer.

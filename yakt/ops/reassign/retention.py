@@ -10,23 +10,17 @@ from typing import NamedTuple
 
 from yakt.metadata import retention
 from yakt.metadata.printable import printable
-from yakt.metadata.retention import CLEANUP_POLICY, parse_policy
+from yakt.metadata.retention import CLEANUP_POLICY, TOPIC_POLICY, parse_policy
 from yakt.ops.brokers.admin import Admin, Failure, Resource
-from yakt.ops.brokers.defaults import Value, effective_values
+from yakt.ops.brokers.defaults import Value, effective_values, retention_values
 from yakt.ops.brokers.model import some_partitions
 from yakt.ops.reassign.model import Entry, PartitionName, Retentions, name_of, new_brokers
 
 WARNINGS_MAX = 10
-_TOPIC_POLICY = "cleanup.policy"
-_LIMITS = {
-    retention.RETENTION_MS.key: ("retention.ms", "delete"),
-    retention.RETENTION_BYTES.key: ("retention.bytes", "delete"),
-    retention.TOMBSTONE_RETENTION.key: ("delete.retention.ms", "compact"),
-    retention.COMPACTION_LAG.key: ("min.compaction.lag.ms", "compact"),
-}
-"""For each limit, the topic config that overrides it, and the cleanup policy under which it has an effect."""
-_BROKER_KEYS = (CLEANUP_POLICY, *(key for limit in retention.LIMITS for key in limit.keys))
-_TOPIC_KEYS = (_TOPIC_POLICY, *(topic_key for topic_key, _ in _LIMITS.values()))
+_BROKER_KEYS = tuple(name for names in retention.PROPERTIES_OF.values() for name in names)
+_KEY_OF = {names[0]: key for key, names in retention.PROPERTIES_OF.items()}
+"""The key in `retention.KEYS`, by the name under which `effective_values` has its default."""
+_TOPIC_KEYS = tuple(key for key in retention.TOPIC_KEYS if key in retention.PROPERTIES_OF)
 
 _Defaults = Mapping[int, Mapping[str, Value]]
 
@@ -51,7 +45,7 @@ async def read_retentions(admin: Admin, brokers: Iterable[int], topics: Iterable
             defaults[int(resource.name)] = effective_values(properties)
 
     own = {}
-    distinct = {tuple(values.get(key) for key in (CLEANUP_POLICY, *_LIMITS)) for values in defaults.values()}
+    distinct = {tuple(map(retention_values(values).get, _TOPIC_KEYS)) for values in defaults.values()}
     if len(distinct) > 1:
         for resource, configs in (await admin.describe_configs(map(Resource.topic, topics), _TOPIC_KEYS)).items():
             if not isinstance(configs, Failure):
@@ -117,22 +111,20 @@ def _shortfalls(entries: Sequence[Entry], defaults: _Defaults) -> Iterator[tuple
 
 
 def _keys_that_keep_less(new: Mapping[str, Value], old: Mapping[str, Value]) -> Iterator[str]:
-    known = new.keys() & old.keys()
-    for key in (limit.key for limit in retention.LIMITS if limit.key in known):
-        if retention.highest((int(new[key]), int(old[key]))) != new[key]:
-            yield key
-    if CLEANUP_POLICY in known and parse_policy(str(new[CLEANUP_POLICY])) - parse_policy(str(old[CLEANUP_POLICY])):
-        yield CLEANUP_POLICY
+    """Brokers whose defaults are unknown have a warning of their own."""
+    for loss in retention.losses_of_defaults(retention_values(old), retention_values(new)):
+        if loss.is_certain:
+            yield retention.PROPERTIES_OF[loss.key][0]
 
 
-def _applies(key: str, topic: str, own: Mapping[str, str | None] | None, defaults: Mapping[str, Value]) -> bool:
+def _applies(name: str, topic: str, own: Mapping[str, str | None] | None, defaults: Mapping[str, Value]) -> bool:
     """Whether one of a broker's `defaults` decides for this topic. If the topic's configs are unknown, it may."""
-    if key == retention.OFFSETS_RETENTION.key:
+    key = _KEY_OF[name]
+    if key not in _TOPIC_KEYS:
         return topic == "__consumer_offsets"
     if own is None:
         return True
-    if key == CLEANUP_POLICY:
-        return _TOPIC_POLICY not in own
-    topic_key, needed_policy = _LIMITS[key]
-    policy = own.get(_TOPIC_POLICY, defaults.get(CLEANUP_POLICY, needed_policy))
-    return topic_key not in own and needed_policy in parse_policy(str(policy))
+    if key in own:
+        return False
+    policy = own.get(TOPIC_POLICY, defaults.get(CLEANUP_POLICY))
+    return key == TOPIC_POLICY or policy is None or retention.RULES[key].policy in parse_policy(str(policy))

@@ -147,11 +147,12 @@ def _values_that_keep_most(others: Sequence[OtherBroker]) -> Iterator[tuple[Sequ
     """The properties of each setting that removes records, with the value for the first, which overrides the rest."""
     if not others:
         return
-    for limit in retention.LIMITS:
-        values = [value for other in others if (value := limit.value_in(other.properties)) is not None]
-        if len(values) == len(others):
-            yield limit.keys, str(retention.highest(values))
+    files = [retention.values_in_file(other.properties) for other in others]
+    for key in retention.RULES:
+        numbers = [number for values in files if (number := retention.parse_limit(values[key])) is not None]
+        if len(numbers) == len(files):
+            yield retention.PROPERTIES_OF[key], str(retention.highest(numbers))
 
-    policies = (retention.parse_policy(other.properties.get(retention.CLEANUP_POLICY, "delete")) for other in others)
+    policies = (retention.parse_policy(values[retention.TOPIC_POLICY]) for values in files)
     if (policy := retention.mildest_policy(policies)) is not None:
         yield [retention.CLEANUP_POLICY], ",".join(sorted(policy))
