@@ -4,12 +4,15 @@ import pytest
 from msgspec.structs import replace
 
 from tests.ops.brokers.descriptions import described
+from tests.support.checking import check, printed_commands
+from tests.support.polling import eventually
 from yakt.image.effective_configs import ConfigSource, EffectiveConfig
 from yakt.metadata.certificates import Validity
 from yakt.metadata.queries import CheckCluster
 from yakt.ops.brokers.check import check_cluster
 from yakt.ops.brokers.description import AUTHORIZER, PERMISSIONS, Doubt, Inspection
 from yakt.ops.brokers.model import LogDir
+from yakt.testing import KafkaCluster
 
 CLUSTER = described([[11, 12]], count=2)
 DAY = 86400
@@ -134,3 +137,52 @@ def test_renewing_is_not_advised_if_the_ca_expires():
 @pytest.mark.parametrize(("text", "code"), [(PERMISSIONS, "not_permitted"), ("no answer", "state_unknown")])
 def test_what_a_broker_does_not_tell_is_unchecked(text, code):
     assert findings(doubts=[Doubt(text)]).keys() - findings().keys() == {code}
+
+
+OVERRIDDEN = "file_retention_overridden"
+HOUR_MS = 3_600_000
+
+
+def overridden(key, *brokers, source=ConfigSource.CLUSTER):
+    """Each broker is the stored value in force, and the lines of the file that it overrides."""
+    configs = [{key: EffectiveConfig(str(stored), source)} for stored, _ in brokers]
+    files = [lines for _, lines in brokers]
+    return findings(configs=dict(enumerate(configs, 11)), overridden=dict(enumerate(files, 11))).get(OVERRIDDEN)
+
+
+@pytest.mark.parametrize("lines", [{}, {HOURS: "2"}, {HOURS: "1"}, {MS: "5", HOURS: "9"}, {HOURS: "${env:HOURS}"}])
+def test_a_stored_default_is_not_noted_unless_a_line_of_the_file_is_known_to_keep_more(lines):
+    assert overridden(MS, (2 * HOUR_MS, lines), (2 * HOUR_MS, lines)) is None
+
+
+def test_the_commands_for_an_overridden_file_never_lower_what_another_finding_has_raised():
+    note = overridden(MS, (HOUR_MS, {HOURS: "2"}), (-1, {}), source=ConfigSource.BROKER)
+    assert "log.retention.ms is 1 hour instead of 2 hours on broker 11." in note["consequence"]
+    assert changes(note) == [f"name 11 {MS}=-1"]
+
+
+def test_an_overridden_cleanup_policy_gets_a_command_only_if_that_removes_less():
+    assert changes(overridden(POLICY, *[("compact,delete", {POLICY: "compact"})] * 2)) == [f"default {POLICY}=compact"]
+    assert not overridden(POLICY, *[("delete", {POLICY: "compact"})] * 2).get("commands")
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_stored_default_that_overrides_a_longer_retention_in_the_files_is_noted_until_the_advice_is_followed():
+    with KafkaCluster(2, strict=True, config={HOURS: 365 * 24}) as kafka:
+        brokers = "--bootstrap-server", kafka.bootstrap_servers
+        before = check(*brokers)
+        assert OVERRIDDEN not in before
+        for entity in "broker/", "broker/12":
+            kafka.client.ask("CONFIG SET", entity, **{MS: 90 * 24 * HOUR_MS})
+        note = eventually(lambda: check(*brokers).get(OVERRIDDEN), lambda note: note and len(note["commands"]) == 2)
+        assert note["severity"] == "note"
+        assert "90 days instead of 365 days on brokers 11, 12" in note["consequence"]
+        assert check(*brokers).keys() == {*before, OVERRIDDEN}
+
+        for *_, owner, _, setting in printed_commands(*brokers):
+            if setting.startswith("log."):
+                assert setting == f"{MS}={365 * 24 * HOUR_MS}"
+                entity = f"broker/{owner.removeprefix('--entity-default')}"
+                kafka.client.ask("CONFIG SET", entity, **dict([setting.split("=")]))
+        eventually(lambda: check(*brokers).keys() == before.keys())

@@ -120,6 +120,8 @@ class Inspection(msgspec.Struct, kw_only=True):
     """What brokers have told about themselves, by their ids. A broker that has not told something is missing there."""
 
     configs: dict[int, dict[str, EffectiveConfig]] = {}
+    overridden: dict[int, dict[str, str]] = {}
+    """The properties of a broker's file that stored configs override."""
     log_dirs: dict[int, list[LogDir]] = {}
     """The directories, without the sizes of their replicas."""
     topic_sizes: dict[tuple[int, str], Mapping[str, int]] = {}

@@ -7,7 +7,7 @@ requests nor further doubts.
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from yakt.image.effective_configs import EffectiveConfig
+from yakt.image.effective_configs import ConfigSource, EffectiveConfig
 from yakt.kafka import apis
 from yakt.kafka.client import KafkaRefusalError
 from yakt.kafka.messages import configs, replicas
@@ -68,19 +68,24 @@ class _Inspector:
 
     async def read_settings(self, broker_id: int, address: Address) -> None:
         resource = configs.DescribeConfigsResource(BROKER_CONFIG, str(broker_id), (*defaults.KEYS, AUTHORIZER))
-        request = configs.DescribeConfigsRequest((resource,))
+        request = configs.DescribeConfigsRequest((resource,), include_synonyms=True)
         response = await ask_briefly(self._links, address, apis.DESCRIBE_CONFIGS, request)
         self._read_certificate(broker_id, address)
 
         reported = {}
+        overridden = {}
         for result in response.results:
             check_error(apis.DESCRIBE_CONFIGS, result.error_code)
             for config in result.configs:
                 if config.value is not None:
                     reported[config.name] = EffectiveConfig(config.value.strip(), config.config_source)
+                if config.config_source in (ConfigSource.BROKER, ConfigSource.CLUSTER):
+                    in_file = (one for one in config.synonyms if one.source == ConfigSource.STATIC)
+                    overridden |= {one.name: one.value for one in in_file if one.value is not None}
         if reported.keys().isdisjoint(RETENTION_MS.keys):
             raise KafkaRefusalError(f"broker {broker_id} does not report its retention: compare the brokers' files")
         self.found.configs[broker_id] = reported
+        self.found.overridden[broker_id] = overridden
 
     def _read_certificate(self, broker_id: int, address: Address) -> None:
         """A certificate that cannot be decoded leaves a doubt of its own, so that the settings are still compared."""

@@ -8,11 +8,18 @@ from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.certificates import NOTICE_MAX_S
 from yakt.metadata.config_keys import LONG_MAX
 from yakt.metadata.entities import Entity
-from yakt.metadata.findings import Finding, Risk
+from yakt.metadata.findings import Finding, Note, Risk
 from yakt.metadata.printable import printable
-from yakt.metadata.retention import OFFSETS_RETENTION
+from yakt.metadata.retention import OFFSETS_RETENTION, PROPERTIES_OF, Loss, losses_of_defaults
 from yakt.net.chain import format_time
-from yakt.ops.brokers.defaults import TIMESTAMP_BOUNDS, TIMESTAMP_DIFFERENCE, Value, effective_values, safest_value
+from yakt.ops.brokers.defaults import (
+    TIMESTAMP_BOUNDS,
+    TIMESTAMP_DIFFERENCE,
+    Value,
+    effective_values,
+    retention_values,
+    safest_value,
+)
 from yakt.ops.brokers.description import AUTHORIZER, Inspection
 from yakt.queries.check.advice import ALL_BROKERS, set_config
 from yakt.queries.check.brokers import brokers_have
@@ -24,6 +31,7 @@ _TOPIC_KEYS = {broker_key: topic_key for topic_key, broker_key in BROKER_SYNONYM
 def findings(inspection: Inspection, facts: Facts, named_max: int, now: float) -> Iterator[Finding]:
     """`now` is in seconds since 1970. A list in a finding names up to `named_max` brokers."""
     yield from _different_defaults(inspection, facts, named_max)
+    yield from _overridden_files(inspection, facts, named_max)
     yield from _missing_authorizers(inspection)
     yield from _expiring_certificates(inspection, named_max, now)
 
@@ -118,6 +126,56 @@ def _who_has_what(values: Mapping[int, Value], named_max: int) -> str:
         more = f" and {len(brokers) - named_max} more" if len(brokers) > named_max else ""
         clauses.append(f"{printable(str(value)) or 'empty'} on {noun} {', '.join(brokers[:named_max])}{more}")
     return "; ".join(clauses)
+
+
+def _overridden_files(inspection: Inspection, facts: Facts, named_max: int) -> Iterator[Finding]:
+    """Only a line in a file counts. A stored default that keeps less than Kafka's own is an ordinary choice."""
+    in_files = {broker_id: effective_values(lines) for broker_id, lines in sorted(inspection.overridden.items())}
+    in_force = {
+        broker_id: effective_values({key: config.value for key, config in configs.items()})
+        for broker_id, configs in inspection.configs.items()
+    }
+    by_key: defaultdict[str, dict[int, Loss]] = defaultdict(dict)
+    for broker_id, in_file in in_files.items():
+        for loss in losses_of_defaults(retention_values(in_file), retention_values(in_force[broker_id])):
+            if loss.is_certain:
+                by_key[PROPERTIES_OF[loss.key][0]][broker_id] = loss
+    if not by_key:
+        return
+
+    details = []
+    commands = []
+    advice = []
+    for key, losses in by_key.items():
+        changes = {broker_id: loss.change for broker_id, loss in losses.items()}
+        details.append(f"{key} is {_who_has_what(changes, named_max)}.")
+
+        # Another broker may keep even more. `_different_defaults` then stores its value, which must not be undone.
+        values = [in_files[broker_id][key] for broker_id in losses]
+        values += [own[key] for own in in_force.values() if key in own]
+        safest = safest_value(key, values)
+        if safest is None:
+            advice.append(f"No value of {key} suits every topic: set {_TOPIC_KEYS[key]} on each topic first.")
+            continue
+        for broker_id in losses:
+            is_own = inspection.configs[broker_id][key].source == ConfigSource.BROKER
+            commands.append(set_config(facts, Entity("broker", str(broker_id)) if is_own else ALL_BROKERS, key, safest))
+    if commands:
+        advice.insert(
+            0, "If the files are right, the commands store the values that keep the most, which takes more disk space."
+        )
+    advice.append("If the stored values are right, put them into the files.")
+
+    affected = sorted({broker_id for losses in by_key.values() for broker_id in losses})
+    yield Finding(
+        Note.FILE_RETENTION_OVERRIDDEN,
+        f"{brokers_have(len(affected))} a stored default that keeps fewer records than the broker's file says.",
+        f"{' '.join(details)} A stored default overrides the file, so editing the file has no effect.",
+        " ".join(advice),
+        list(dict.fromkeys(commands)),
+        len(affected),
+        affected,
+    )
 
 
 def _missing_authorizers(inspection: Inspection) -> Iterator[Finding]:

@@ -1,6 +1,7 @@
 """The requests that show what administrators have set: configs, ACLs, quotas and credentials."""
 
 from collections import defaultdict
+from collections.abc import Mapping
 
 import msgspec
 
@@ -17,6 +18,7 @@ from yakt.lab.broker.messages import descriptions as wire
 from yakt.lab.broker.options import listener_settings
 from yakt.lab.broker.permissions import CLUSTER
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
+from yakt.metadata.retention import RETENTION_MS
 from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, DEFAULT_ENTITY, GROUP_CONFIG, TOPIC_CONFIG
 from yakt.metadata.topic_names import check_name
 
@@ -57,16 +59,19 @@ def describe_configs(request: config_wire.DescribeConfigsRequest, call: Call) ->
         types = CONFIG_TYPES.get(result.resource_type, {})
         shown = [msgspec.structs.replace(one, config_type=types.get(one.name, ConfigType.UNKNOWN)) for one in shown]
         if request.include_synonyms:
-            shown = [_with_synonym(config) for config in shown]
+            shown = [_with_synonyms(config, call.shared.config.given) for config in shown]
         results.append(msgspec.structs.replace(result, configs=tuple(shown)))
     return config_wire.DescribeConfigsResponse(results=tuple(results))
 
 
-def _with_synonym(config: config_wire.DescribedConfig) -> config_wire.DescribedConfig:
-    """Of the settings that Kafka would list, only the one that is in force."""
+def _with_synonyms(config: config_wire.DescribedConfig, in_file: Mapping[str, str]) -> config_wire.DescribedConfig:
+    """Of the settings that Kafka would list, only the one in force, and the file's if a stored default hides them."""
     name = config.name if config.config_source == ConfigSource.TOPIC else BROKER_SYNONYMS.get(config.name, config.name)
-    synonym = config_wire.DescribeConfigsSynonym(name, config.value, config.config_source)
-    return msgspec.structs.replace(config, synonyms=(synonym,))
+    synonyms = [config_wire.DescribeConfigsSynonym(name, config.value, config.config_source)]
+    if config.config_source in (ConfigSource.BROKER, ConfigSource.CLUSTER):
+        hidden = (one for one in (RETENTION_MS.keys if name == RETENTION_MS.key else [name]) if one in in_file)
+        synonyms += [config_wire.DescribeConfigsSynonym(one, in_file[one], ConfigSource.STATIC) for one in hidden]
+    return msgspec.structs.replace(config, synonyms=tuple(synonyms))
 
 
 def _properties(call: Call) -> dict[str, config_wire.DescribedConfig]:
