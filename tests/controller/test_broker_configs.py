@@ -101,7 +101,7 @@ def test_a_config_that_may_have_no_effect_is_stored_with_a_warning(cluster, sett
     "setting",
     [
         "broker/ log.retention.ms=-1",
-        'broker/ log.retention.ms=" +2592000000 " compression.type=" zstd"',
+        'broker/ log.retention.ms=" -1 " log.roll.ms=" +2592000000 " compression.type=" zstd"',
         "broker/ num.io.threads=16 log.cleaner.threads=2 log.cleaner.io.max.bytes.per.second=1e8",
         "broker/7 leader.replication.throttled.rate=1000",
         "broker/ listener.name.internal.max.connections=100",
@@ -263,7 +263,7 @@ def test_a_config_of_kafka_4_4_gets_a_warning_while_older_brokers_can_join(clust
 
 
 def test_the_lag_of_remote_copies_must_fit_the_retention(cluster):
-    assert "whose default is 7 days" in do(cluster, "CONFIG SET broker/ log.remote.copy.lag.ms=700000000")["warning"]
+    assert "(by default 7 days)" in do(cluster, "CONFIG SET broker/ log.remote.copy.lag.ms=700000000")["warning"]
     with pytest.raises(RefusedError, match=r"must not be more than log\.retention\.ms"):
         do(cluster, "CONFIG SET broker/ log.retention.ms=699999999")
     do(cluster, "CONFIG SET broker/ log.retention.ms=700000000")

@@ -1,28 +1,34 @@
 """Warnings for valid config changes that can lose records or break clients.
 
-A change is judged by the value that is in force before and after it, so a deletion can get a warning too. Where the log
-has no value, Kafka's default stands for the one in the brokers' files.
+A change is judged by the value that is in force before and after it, so a deletion can get a warning too. Where neither
+the log nor `broker_properties` has a value, it is unknown, and the warning says only what is known.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import lru_cache
 from itertools import islice
 from typing import NamedTuple
 
+from yakt.controller.topic_defaults import ANY_BROKER, UNREADABLE, TopicDefaults
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION
 from yakt.image.state import State
+from yakt.metadata import retention
 from yakt.metadata.broker_configs import why_unusable
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
-from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS, split_list
-from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey
+from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS
+from yakt.metadata.retention import TOPIC_POLICY, parse_limit, parse_policy
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, PartitionRow
 
-CLEANUP_POLICY = "cleanup.policy"
 _COORDINATOR_STATE = {
     "__consumer_offsets": "the committed offsets of consumer groups",
     "__transaction_state": "the state of transactions",
 }
 _TOPICS_MAX = 10_000
 """How many topics are compared with a new default of min.insync.replicas, so that the decision stays short."""
-_UNITS = (("days", 86_400_000), ("hours", 3_600_000), ("minutes", 60_000), ("seconds", 1000))
+_BATCH_SIZE = "max.message.bytes"
+_USUAL_BATCH_SIZE = int(TOPIC_KEYS[_BATCH_SIZE].default)
+_EVERY_POLICY = "compact,delete"
+"""A default is judged under this policy, because the topics that inherit it can have any policy of their own."""
 
 
 class _Change(NamedTuple):
@@ -32,40 +38,55 @@ class _Change(NamedTuple):
     """
 
     state: State
-    resource: ConfigKey
+    defaults: TopicDefaults
+    topic: str | None
+    broker: str
+    """The broker whose defaults change, or else `ANY_BROKER`."""
     given: Mapping[str, str | None]
     before: Mapping[str, str]
 
     @property
-    def topic(self) -> str | None:
-        return self.resource[1] if self.resource[0] == TOPIC_CONFIG else None
-
-    @property
     def subject(self) -> str:
-        return self.topic or "topics without a value of their own"
+        place = f" on broker {self.broker}" if self.broker else ""
+        return self.topic or f"topics without a value of their own{place}"
 
-    def name_of(self, key: str) -> str:
-        return key if self.topic else BROKER_SYNONYMS[key]
+    def values(self, key: str, at_broker: str = ANY_BROKER) -> tuple[str | None, str | None]:
+        """The values in force before and after the command. None is unknown. `at_broker` matters only for a topic."""
+        if not self.topic:
+            return self._defaults(key)
 
-    def old(self, key: str) -> str:
-        return self._in_force(key, self.before.get(self.name_of(key)))
+        old = self.before.get(key)
+        new = self.given.get(key, old)
+        if old is not None and TOPIC_KEYS[key].check(old):
+            new = UNREADABLE if new == old else new  # The command has checked any other new value.
+            old = UNREADABLE
+        if old is None or new is None:
+            inherited = self.defaults.inherited(self.state, at_broker, key)
+            return inherited if old is None else old, inherited if new is None else new
+        return old, new
 
-    def new(self, key: str) -> str:
-        name = self.name_of(key)
-        return self._in_force(key, self.given.get(name, self.before.get(name)))
-
-    def _in_force(self, key: str, own: str | None) -> str:
-        """The resource's own value, else the default of all brokers, else Kafka's. Brokers skip unusable values."""
+    def _defaults(self, key: str) -> tuple[str | None, str | None]:
         name = BROKER_SYNONYMS[key]
-        if own is not None and not (TOPIC_KEYS[key].check(own) if self.topic else why_unusable(name, own)):
-            return own.strip(JAVA_BLANKS)
-        default = self.state.config(BROKER_CONFIG, "", name) if self.resource[1] else None
-        if default is not None and not why_unusable(name, default):
-            return default.strip(JAVA_BLANKS)
-        return TOPIC_KEYS[key].default
+        inherited = self.defaults.in_files.get(key)
+        if self.broker:
+            inherited = self.defaults.inherited(self.state, ANY_BROKER, key)
+
+        def in_force(own: str | None) -> str | None:
+            if own is None:
+                return inherited
+            return UNREADABLE if why_unusable(name, own) else own
+
+        old = self.before.get(name)
+        return in_force(old), in_force(self.given.get(name, old))
 
 
-def risks(state: State, resource: ConfigKey, given: Mapping[str, str | None], before: Mapping[str, str]) -> list[str]:
+def risks(
+    state: State,
+    defaults: TopicDefaults,
+    resource: ConfigKey,
+    given: Mapping[str, str | None],
+    before: Mapping[str, str],
+) -> list[str]:
     """The warnings for setting or deleting (None) the given configs of a resource that has the configs `before`."""
     warnings = []
     keys = _KEYS_BY_RESOURCE.get(resource[0], {})
@@ -73,9 +94,36 @@ def risks(state: State, resource: ConfigKey, given: Mapping[str, str | None], be
         key = keys.get(name)
         if key is None or (key in _LIMITS and _is_similar_limit(before.get(name), value)):
             continue
-        if warning := _RULES[key](_Change(state, resource, given, before), key):
+        if resource[0] == TOPIC_CONFIG:
+            change = _Change(state, defaults, resource[1], ANY_BROKER, given, before)
+        else:
+            change = _Change(state, defaults, None, resource[1], given, before)
+        if warning := _RULES[key](change, key):
             warnings.append(warning)
     return warnings
+
+
+def of_moved_partition(
+    state: State, defaults: TopicDefaults, row: PartitionRow, receivers: Iterable[int], holders: Iterable[int]
+) -> Iterator[str]:
+    """The warning for giving a replica or the leadership to a broker whose stored default keeps less than a holder's.
+
+    The nodes cannot see whether the brokers' files differ. `yakt reassign` and `yakt check` ask the brokers for that.
+    """
+    if not defaults.brokers_with_own_retention(state):
+        return
+    own = state.configs_set(TOPIC_CONFIG, row.topic)
+
+    def values_at(broker: int) -> retention.Values:
+        texts = {key: own.get(key, defaults.inherited(state, str(broker), key)) for key in retention.TOPIC_KEYS}
+        return {key: text for key, text in texts.items() if text is not None}
+
+    kept_now = list(map(values_at, holders))
+    for receiver in receivers:
+        kept_there = values_at(receiver)
+        found = (loss for values in kept_now for loss in retention.losses(values, kept_there))
+        for loss in islice(found, 1):
+            yield f"On broker {receiver}, {loss.key} of {row.topic} is {loss.change}. Once it leads, {loss.effect}."
 
 
 def _is_similar_limit(old: str | None, new: str | None) -> bool:
@@ -90,56 +138,80 @@ def _is_much_smaller(old: int, new: int) -> bool:
     return new >= 0 and (old < 0 or 2 * new < old)
 
 
-def _amount(key: str, number: int) -> str:
-    if number < 0:
-        return "no limit"
-    if key.endswith("bytes"):
-        return f"{number} bytes"
-    return next((f"{number / size:.0f} {unit}" for unit, size in _UNITS if number >= 2 * size), f"{number} ms")
-
-
 def _retention(change: _Change, key: str) -> str | None:
-    old, new = int(change.old(key)), int(change.new(key))
-    if not _is_much_smaller(old, new) or (change.topic and "delete" not in split_list(change.new(CLEANUP_POLICY))):
+    """A partition can move to any broker, so a topic's change is also judged by each broker's own defaults."""
+    if not change.topic:
+        old, new = change.values(key)
+        words = _describe_loss(key, old, new, _EVERY_POLICY)
+        return words and f"{key} of {change.subject} {words}"
+
+    own_policy = change.given.get(TOPIC_POLICY, change.before.get(TOPIC_POLICY))
+    for broker in (*change.defaults.brokers_with_own_retention(change.state), ANY_BROKER):
+        old, new = change.values(key, broker)
+        policy = change.defaults.inherited(change.state, broker, TOPIC_POLICY) if own_policy is None else own_policy
+        if words := _describe_loss(key, old, new, policy):
+            place = f" on broker {broker}" if broker and (old, new) != change.values(key) else ""
+            return f"{key} of {change.topic}{place} {words}"
+    return None
+
+
+@lru_cache(maxsize=256)  # A program often gives many topics the same value. This saves a fifth of such a write.
+def _describe_loss(key: str, old: str | None, new: str | None, policy: str | None) -> str | None:
+    """The end of the sentence about one setting. None if it loses nothing, or takes a small step from a known value."""
+    if key in retention.RULES and _is_small_step(parse_limit(old), parse_limit(new)):
         return None
-    return (
-        f"the retention of {change.subject} falls from {_amount(key, old)} to {_amount(key, new)}: "
-        "brokers delete the records beyond that"
-    )
+
+    unchanged = {} if policy is None or key == TOPIC_POLICY else {TOPIC_POLICY: policy}
+    before = unchanged if old is None else {**unchanged, key: old}
+    after = unchanged if new is None else {**unchanged, key: new}
+    for loss in retention.losses(before, after):
+        source = " (the nodes know the brokers' files only from broker_properties)" if None in (old, new) else ""
+        needs_compaction = key in retention.RULES and retention.RULES[key].policy == "compact"
+        condition = "with compaction, " if needs_compaction else ""
+        return f"becomes {loss.change}{source}: {condition}{loss.effect}"
+    return None
+
+
+def _is_small_step(old: int | None, new: int | None) -> bool:
+    return old is not None and new is not None and not _is_much_smaller(old, new)
 
 
 def _message_size(change: _Change, key: str) -> str | None:
-    old, new = int(change.old(key)), int(change.new(key))
-    if not _is_much_smaller(old, new):
+    old, new = map(parse_limit, change.values(key))
+    # An unknown limit is usually Kafka's default. That decides whether to warn, but the warning does not claim it.
+    if not _is_much_smaller(_USUAL_BATCH_SIZE if old is None else old, _USUAL_BATCH_SIZE if new is None else new):
         return None
-    return f"brokers refuse batches of more than {new} bytes for {change.subject}, where {old} were allowed"
+    limit = "their default" if new is None else f"{new} bytes"
+    so_far = "" if old is None else f", where {old} were allowed"
+    return f"brokers refuse batches of more than {limit} for {change.subject}{so_far}"
 
 
 def _cleanup_policy(change: _Change, key: str) -> str | None:
-    old, new = set(split_list(change.old(key))), set(split_list(change.new(key)))
-    if change.topic in _COORDINATOR_STATE:
-        if new in (old, {"compact"}):
-            return None
-        harm = f"brokers delete {_COORDINATOR_STATE[change.topic]}" if "delete" in new else "it grows without limit"
-        return f"{change.topic} needs cleanup.policy=compact, or {harm}"
-    harms = {
-        "delete": f"brokers delete the records of {change.subject} beyond the retention, even the last one of a key",
-        "compact": f"brokers keep only each key's last record in {change.subject}, and refuse records without a key",
-    }
-    return "; ".join(harm for policy, harm in harms.items() if policy in new - old) or None
+    if change.topic not in _COORDINATOR_STATE:
+        return _retention(change, key)
+
+    old, new = (None if text in (None, UNREADABLE) else parse_policy(str(text)) for text in change.values(key))
+    if new in (old, {"compact"}):
+        return None
+    harm = f"brokers can delete {_COORDINATOR_STATE[change.topic]}"
+    if new is not None and "delete" not in new:
+        harm = "it grows without limit"
+    return f"{change.topic} needs cleanup.policy=compact, or {harm}"
 
 
 def _unclean_election(change: _Change, key: str) -> str | None:
-    if change.new(key).lower() != "true" or change.old(key).lower() == "true":
+    was_allowed, is_allowed = (str(text).strip(JAVA_BLANKS).lower() == "true" for text in change.values(key))
+    if was_allowed or not is_allowed:
         return None
     return f"an out-of-sync replica may now become a leader in {change.subject}, which loses acknowledged records"
 
 
 def _min_insync_replicas(change: _Change, key: str) -> str | None:
-    old, new = int(change.old(key)), int(change.new(key))
-    if new == 1:
+    old, new = map(parse_limit, change.values(key))
+    if new is None or new == 1:
+        condition = f"unless the brokers' files set a higher {key}, " if new is None else ""
         lone = f"a single replica may now acknowledge writes to {change.subject}: they are lost if its disk fails"
-        return lone if old > 1 else None
+        return condition + lone if old is not None and old > 1 else None
     state = change.state
     for name in [change.topic] if change.topic else islice(state.topics.all_keys(), _TOPICS_MAX):
         topic = state.topics.get(name)
@@ -156,17 +228,16 @@ def _min_insync_replicas(change: _Change, key: str) -> str | None:
 
 
 _RULES: Mapping[str, Callable[[_Change, str], str | None]] = {
-    "retention.ms": _retention,
-    "retention.bytes": _retention,
-    "max.message.bytes": _message_size,
-    CLEANUP_POLICY: _cleanup_policy,
+    **dict.fromkeys(retention.TOPIC_KEYS, _retention),
+    TOPIC_POLICY: _cleanup_policy,
+    _BATCH_SIZE: _message_size,
     UNCLEAN_ELECTION: _unclean_election,
     MIN_INSYNC_REPLICAS: _min_insync_replicas,
 }
-_LIMITS = frozenset({"retention.ms", "retention.bytes", "max.message.bytes"})
+_LIMITS = frozenset({*retention.RULES, _BATCH_SIZE})
 _KEYS_BY_RESOURCE: Mapping[int, Mapping[str, str]] = {
     TOPIC_CONFIG: {key: key for key in _RULES},
-    BROKER_CONFIG: {BROKER_SYNONYMS[key]: key for key in _RULES},
+    BROKER_CONFIG: {BROKER_SYNONYMS[key]: key for key in _RULES if key in BROKER_SYNONYMS},
 }
 """For each type of resource, the key in `_RULES` by the name of the config."""
 RISKY_KEYS = frozenset().union(*_KEYS_BY_RESOURCE.values())

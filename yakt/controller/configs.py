@@ -166,6 +166,7 @@ def _change(
         eligible_leaders.check_config(state, resource, given.get(MIN_INSYNC_REPLICAS))
     if is_broker:
         _check_broker_change(state, context, name, given, before, is_forwarded=is_forwarded)
+        context.topic_defaults.note(name, given)
     else:
         _check_resource(state, resource_type, name)
 
@@ -202,10 +203,10 @@ def _change(
         warnings += elr_warnings
         _note_min_isr_change(decision, resource, context)
 
-    # Only the first few warnings are shown, so the risks for records and clients come first. What `replace`
-    # deletes is not judged: only Kafka's AlterConfigs replaces, and its response has no field for a warning.
-    if not config_warnings.RISKY_KEYS.isdisjoint(given):
-        warnings = config_warnings.risks(state, resource, given, before) + warnings
+    # Only the first few warnings are shown, so the risks for records and clients come first.
+    changed = dict.fromkeys(before) | given if replace else given
+    if not config_warnings.RISKY_KEYS.isdisjoint(changed):
+        warnings = config_warnings.risks(state, context.topic_defaults, resource, changed, before) + warnings
     if resource_type == TOPIC_CONFIG:
         warnings += _throttle_warnings(given)
     if warnings:
@@ -266,8 +267,9 @@ def _is_unreadable_throttle(value: str) -> bool:
 
 
 def _joined(warnings: list[str]) -> str:
-    more = [f"and {len(warnings) - WARNINGS_MAX} more warnings"] if len(warnings) > WARNINGS_MAX else []
-    return "; ".join(warnings[:WARNINGS_MAX] + more)
+    if len(warnings) > WARNINGS_MAX:
+        warnings = [*warnings[:WARNINGS_MAX], f"and {len(warnings) - WARNINGS_MAX} more warnings"]
+    return "; ".join(warnings)
 
 
 def _all_after(kind: str, before: dict[str, str], given: dict[str, str | None], *, replace: bool) -> dict[str, str]:

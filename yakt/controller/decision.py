@@ -12,6 +12,7 @@ from yakt.controller.mutation_quotas import MutationQuotas
 from yakt.controller.partition_jobs import PartitionJobs
 from yakt.controller.placement import UsableBrokers
 from yakt.controller.sessions import BrokerSessions
+from yakt.controller.topic_defaults import TopicDefaults
 from yakt.ids import ZERO_UUID, Instant, ReplicaKey, Uuid
 from yakt.image.state import State
 from yakt.metadata.answers import Pairs, Row
@@ -96,6 +97,7 @@ class DecisionContext(msgspec.Struct, gc=False):
     now_ms: int
     jobs: PartitionJobs
     demoter: AutoDemoter
+    topic_defaults: TopicDefaults
     operation_offset: int = NO_OPERATION
     mutation_quotas: MutationQuotas = msgspec.field(default_factory=MutationQuotas)
     origin: Origin = NO_ORIGIN

@@ -44,7 +44,7 @@ def _format_text(value: str) -> str:
                 return value
         elif len(value) > 8 or value.lower() not in _LITERALS:
             return value
-    return printable(json.dumps(value, ensure_ascii=False))
+    return printable(json.encoder.encode_basestring(value))
 
 
 class _FormattedTexts(dict[str, str]):
