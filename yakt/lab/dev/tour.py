@@ -15,7 +15,7 @@ from yakt.lab.dev.processes import Report
 from yakt.line.replies import ReplyLine
 
 ANSWER_S = 12.0
-RETENTION = "864000000"
+JITTER_MS = "60000"
 TIMEOUT = "timeout=10000"
 """How long a node may wait for a leader before it answers, in milliseconds."""
 RETRY_S = 0.1
@@ -63,7 +63,7 @@ async def play(cluster: Cluster, say: Report) -> None:
     killed_at = trio.current_time()
     await cluster.kill(leader.id)
     written = await guide.ask(
-        survivors[0], f"CONFIG SET topic/orders retention.ms={RETENTION} request=tour-2 {TIMEOUT}"
+        survivors[0], f"CONFIG SET topic/orders segment.jitter.ms={JITTER_MS} request=tour-2 {TIMEOUT}"
     )
     guide.explain(f"{trio.current_time() - killed_at:.2f} s from the kill to the next commit.")
 
@@ -90,7 +90,8 @@ async def play(cluster: Cluster, say: Report) -> None:
     offset = written.end.pairs["offset"]
     kept = await guide.ask(leader, f"CONFIG GET topic/orders read=local min={offset} {TIMEOUT}")
     guide.check(
-        [(row.pairs.get("key"), str(row.pairs.get("value"))) for row in kept.rows] == [("retention.ms", RETENTION)],
+        [(row.pairs.get("key"), str(row.pairs.get("value"))) for row in kept.rows]
+        == [("segment.jitter.ms", JITTER_MS)],
         f"node {leader.id} does not have what was written while it was down",
     )
     guide.explain("This is the end of the tour. Run `yakt dev` without --tour to try the cluster yourself.")

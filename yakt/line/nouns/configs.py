@@ -25,10 +25,8 @@ CONFIGS = (
         ),
         reply=("offset", "warning"),
         examples=(
-            Example(
-                line="CONFIG SET topic/orders retention.ms=60000 cleanup.policy=compact,delete", text="two configs"
-            ),
-            Example(line="CONFIG SET broker/ message.max.bytes=2000000", text="a cluster-wide default for all brokers"),
+            Example(line="CONFIG SET topic/orders segment.jitter.ms=60000 preallocate=false", text="two configs"),
+            Example(line="CONFIG SET broker/ log.roll.jitter.ms=60000", text="a cluster-wide default for all brokers"),
         ),
     ),
     CommandSpec(
@@ -51,6 +49,6 @@ CONFIGS = (
             Argument(name="KEY", type=Text(1024, low=1), text="the name of a config", fields=("keys",), repeated=True),
         ),
         reply=("offset", "warning"),
-        examples=(Example(line="CONFIG DELETE topic/orders retention.ms", text="one config"),),
+        examples=(Example(line="CONFIG DELETE topic/orders segment.jitter.ms", text="one config"),),
     ),
 )

@@ -68,7 +68,7 @@ TOPICS = (
         examples=(
             Example(line="TOPIC CREATE orders partitions=6 replication=3", text="6 partitions with 3 replicas each"),
             Example(
-                line="TOPIC CREATE log assignment=[[1,2],[2,1]] config.retention.ms=60000",
+                line="TOPIC CREATE log assignment=[[1,2],[2,1]] config.retention.ms=604800000",
                 text="2 partitions on brokers 1 and 2",
             ),
         ),
