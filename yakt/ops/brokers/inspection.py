@@ -73,7 +73,7 @@ class _Inspector:
         self._read_certificate(broker_id, address)
 
         reported = {}
-        overridden = {}
+        overridden: dict[str, str] = {}
         for result in response.results:
             check_error(apis.DESCRIBE_CONFIGS, result.error_code)
             for config in result.configs:
