@@ -157,6 +157,13 @@ def test_a_default_that_brokers_cannot_use_does_not_come_back():
         assert restored({"broker/": f"{stored} {unusable}"}, {"broker/": stored}) == {"broker/": parse(stored)}
 
 
+def test_a_restored_default_that_fits_no_broker_stays_the_newer_one():
+    lag, most = "log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"
+    newer = {"broker/": f"{lag}=1 {most}=5", "broker/1": f"{lag}=3"}
+    merged = restored({"broker/": f"{lag}=9", "broker/1": f"{lag}=2"}, newer)
+    assert merged == {name: parse(configs) for name, configs in newer.items()}
+
+
 def test_a_topic_that_fits_only_an_unknown_default_is_left_alone():
     month = f"{TIERED} local.retention.ms={30 * int(DAY)}"
     assert restored({"t": month}, {"t": month}) == {"t": parse(month)}

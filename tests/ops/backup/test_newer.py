@@ -70,6 +70,7 @@ def test_what_the_backup_lacks_is_kept_with_its_configs() -> None:
     cluster.do(c.AddPartitions("t", 3))
     merged = merge(backup, cluster.image)
     assert differences(merged) == (["new"], ["t:2"], [])
+    assert merged.kept_settings == {}, "the backup has no settings of theirs to compare with"
     assert placement(merged.image) == placement(cluster.image)
     assert merged.image.configs_set(TOPIC_CONFIG, "new") == {"retention.ms": "-1"}
     assert [merged.image.configs_set(BROKER_CONFIG, name) for name in "14"] == [{}, {"log.retention.ms": "-1"}]
