@@ -1,10 +1,15 @@
 """After a backup, one topic becomes compacted and another tiered. A restore of that backup deletes no record."""
 
+import shutil
+
 import confluent_kafka
 import pytest
+import trio
 
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
+from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.records import Records
+from tests.kafka.lab.releases import NEWEST
 from tests.kafka.lab.tiered import (
     ARCHIVE_AT_ONCE,
     TIERED_RELEASE,
@@ -13,8 +18,17 @@ from tests.kafka.lab.tiered import (
     start_with_tiered_storage,
     wait_until_first_segment_is_deleted,
 )
+from tests.kafka.lab.tools import running_tools
 from tests.kafka.real.restoring import NODES, restore
+from tests.ops.backup.commands import yakt
+from tests.ops.backup.snapshots import NAME, small_image, snapshot_bytes
+from tests.support.sockets import free_ports
 from yakt import cli
+from yakt.lab.dev import processes
+from yakt.lab.dev.releases import cached_release
+from yakt.metadata.rows import TOPIC_CONFIG
+from yakt.ops.backup.backup_file import read_backup
+from yakt.storage.format import LOG_DIRECTORY
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
@@ -105,3 +119,27 @@ def test_the_advice_of_a_plain_restore_saves_the_records(cluster_and_archive, tm
     cluster.start(BROKER)
 
     assert_all_records_are_there(cluster, records, "advised")
+
+
+@pytest.mark.external
+async def test_a_setting_can_be_corrected_at_kafkas_restored_controller_while_no_broker_runs(tmp_path):
+    backup = tmp_path / f"{NAME}.checkpoint"
+    backup.write_bytes(snapshot_bytes(small_image()))
+    [port] = free_ports(1)
+    with running_tools(cached_release(NEWEST, print)) as tools:
+        controller = KafkaController(
+            id=7, port=port, voters=[f"7@127.0.0.1:{port}"], data=tmp_path / "kafka", release=tools.release,
+            log_path=tmp_path / "kafka.log", report=print,
+        )  # fmt: skip
+        await trio.to_thread.run_sync(controller.format, tools, "restored")
+        shutil.rmtree(controller.data / LOG_DIRECTORY, ignore_errors=True)
+        await yakt("snapshot", "restore", str(backup), "--kafka", str(controller.data))
+        async with trio.open_nursery() as nursery:
+            try:
+                controller.start(nursery)
+                await processes.wait_serving([controller], WAIT_S)
+                change = f"--bootstrap-controller 127.0.0.1:{port} --alter --topic orders --add-config retention.ms=-1"
+                await trio.to_thread.run_sync(tools, "configs", *change.split())
+            finally:
+                await controller.kill()
+    assert read_backup(controller.data).image.config(TOPIC_CONFIG, "orders", "retention.ms") == "-1"
