@@ -57,6 +57,15 @@ def set_up_by_apply(cluster, wheel):
     cluster.ask("acl add topic/shop. --principal User:CN=shop --operation READ")
 
 
+def move_administrator_to_acls(cluster):
+    """The advised ACL lifts the refusal. The edit is then taken back, because the later tasks need a super user."""
+    cluster.admin.run("""sed -i.good 's/"User:CN=admin", //' cluster/n1/node.toml""")
+    [command] = re.findall(r"first run `(.*?)`", cluster.operator.apply(status=1))
+    cluster.operator.type(command)
+    assert "n1: node 1: restart: node.toml (access.super_users)" in cluster.operator.apply("--dry-run", status=5)
+    cluster.admin.run("mv cluster/n1/node.toml.good cluster/n1/node.toml")
+
+
 def edit_nodes(cluster):
     leader = cluster.leader()
     cluster.admin.run("sed -i 's/^default_replication.*/&\\ndefault_partitions = 2/' cluster/n?/node.toml")

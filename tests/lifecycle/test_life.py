@@ -29,6 +29,7 @@ def test_the_procedures_work_on_nodes_without_brokers(hosts, new_wheel):
         with cluster.task(name):
             task(cluster, *arguments)
     tasks.try_backup(cluster)
+    tasks.move_administrator_to_acls(cluster)
 
     # The skipped brokers lack the new CA, so a rotation must not get past its first stage.
     cluster.operator.change_by("yakt init cluster --rotate-ca trust\nyakt apply cluster")

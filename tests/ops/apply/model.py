@@ -10,7 +10,7 @@ from itertools import count
 
 import attrs
 
-from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, Voter
+from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, StoredDefaults, Voter
 from yakt.ops.apply.goal import Authority, Goal, Release, Server, Setup
 from yakt.ops.apply.plan import Action
 from yakt.ops.apply.ports import NotYetError, StoppedError
@@ -436,6 +436,12 @@ class _Run:
             brokers={broker: Registration(epoch, broker not in unfenced) for broker, epoch in world.registered.items()},
             tolerates=len(working) - len(world.voters) // 2 - 1,
         )
+
+    def stored_defaults(self, broker_ids):
+        return StoredDefaults()
+
+    def cluster_acls(self):
+        return []
 
     def conflicts(self, nodes):
         return {}

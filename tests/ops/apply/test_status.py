@@ -1,66 +1,21 @@
 """The exit status of the command on a real directory. The hosts and the quorum are mocks that have its files."""
 
-from unittest.mock import create_autospec
+import time
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import attrs
 import pytest
 
-from tests.support.init_directories import CLUSTER, yakt
+from tests.ops.apply.mocks import change
+from tests.support.init_directories import yakt
 from yakt.client.replies import ReplyRow
 from yakt.errors import ConfigError
-from yakt.ops.apply import cluster, command
-from yakt.ops.apply.directory import read_directory
-from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, Voter
-from yakt.ops.apply.goal import Release
+from yakt.ops.apply import cluster
+from yakt.ops.apply.facts import Registration, Service
 from yakt.ops.apply.ports import NotYetError, StoppedError
 
 MATCH = "All hosts match the directory."
-
-
-def matching(goal, server):
-    setup = goal.servers[server]
-    disk = Directory(meta={"node.id": str(server.id), "cluster.id": goal.cluster_id}, has_metadata_log=True)
-    return Found(
-        process=Process.RUNNING,
-        service=Service.ENABLED,
-        setup=setup,
-        directories=dict.fromkeys(setup.directories, disk),
-        release=Release("0.10.0", ""),
-    )
-
-
-@pytest.fixture
-def goal(in_cluster):
-    return read_directory(CLUSTER.absolute()).goal
-
-
-@pytest.fixture
-def hosts(goal, monkeypatch):
-    hosts = create_autospec(command.SshHosts, instance=True)
-    hosts.inspect.return_value = ({server: matching(goal, server) for server in goal.servers}, {})
-    hosts.process.return_value = Process.RUNNING
-    monkeypatch.setattr(command, "SshHosts", lambda *_: hosts)
-    return hosts
-
-
-@pytest.fixture
-def nodes(goal, hosts, monkeypatch):
-    nodes = create_autospec(command.LineCluster, instance=True)
-    nodes.conflicts.return_value = {}
-    nodes.quorum.return_value = Quorum(
-        leader=1,
-        voters={node.id: Voter(None, is_fetching=True) for node in goal.nodes},
-        brokers={broker.id: Registration(1, is_fenced=False) for broker in goal.brokers},
-        tolerates=1,
-    )
-    monkeypatch.setattr(command, "LineCluster", lambda *_: nodes)
-    monkeypatch.setattr(command._Run, "_check", lambda *_: None)
-    return nodes
-
-
-def change(hosts, server, **changes):
-    found, _ = hosts.inspect.return_value
-    found[server] = attrs.evolve(found[server], **changes)
 
 
 @pytest.mark.slow_variants
@@ -93,3 +48,27 @@ def test_no_failure_after_a_switch_has_the_status_of_a_refusal(goal, hosts, node
 def test_a_voter_counts_only_if_the_leader_has_heard_from_it_lately(silence_ms, is_fetching):
     row = ReplyRow("voter", {"role": "follower", "last_fetch_ms": silence_ms})
     assert cluster._voter(row).is_fetching == is_fetching
+
+
+@pytest.mark.slow_variants
+@pytest.mark.parametrize("options", ["", "--skip b3"])
+def test_a_broker_that_a_restart_of_the_nodes_has_ended_fails_the_run(goal, hosts, nodes, options):
+    """The new leader takes the broker for alive at first, and fences it when its session has ended."""
+    well = nodes.quorum.return_value
+    registrations = [Registration(1, False, has_reached_leader=False), Registration(1, True, has_reached_leader=False)]
+    refusing, fenced = (attrs.evolve(well, brokers={**well.brokers, 13: one}) for one in registrations)
+
+    def switch(servers):
+        if servers:
+            change(hosts, goal.nodes[1], is_stale=False)
+            nodes.quorum.return_value = refusing
+
+    def pause(_):
+        nodes.quorum.return_value = fenced
+
+    change(hosts, goal.nodes[1], is_stale=True)
+    hosts.switch.side_effect = switch
+    hosts.journal.return_value = ""
+    with patch("yakt.ops.apply.progress.time", SimpleNamespace(monotonic=time.monotonic, sleep=pause)):
+        said = yakt(f"apply cluster --yes {options}", status=5)
+    assert "b3: broker 13: it served before this run, but no longer does" in said

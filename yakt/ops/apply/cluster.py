@@ -2,7 +2,7 @@
 
 import socket
 import ssl
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -10,13 +10,17 @@ from pathlib import Path
 from yakt.client.blocking_client import BlockingClient
 from yakt.client.replies import Reply, ReplyRow
 from yakt.errors import YaktError
+from yakt.ids import parse_uuid
 from yakt.kafka import apis, codec
 from yakt.kafka.messages.connections import ApiVersionsRequest
+from yakt.metadata import acls
+from yakt.metadata.broker_configs import why_ignored, why_unusable
 from yakt.metadata.findings import Risk
 from yakt.metadata.reasons import ReasonCode
+from yakt.metadata.records import AccessControlEntryRecord
 from yakt.net.address import Address
 from yakt.ops.apply.directory import ClusterDirectory, node_config
-from yakt.ops.apply.facts import Quorum, Registration, Voter
+from yakt.ops.apply.facts import Quorum, Registration, StoredDefaults, Voter
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.ports import NotYetError, StoppedError
 from yakt.ops.follow.quorum_rows import SILENT_MS
@@ -53,13 +57,28 @@ class LineCluster:
     def quorum(self) -> Quorum:
         with self._asking() as client:
             # Unlike QUORUM SHOW, this read fails unless a majority confirms the leader.
-            brokers = {row.value("id", int): _registration(row) for row in client.all_rows("BROKER LIST")}
+            registered = list(client.all_rows("BROKER LIST"))
             shown = client.ask("QUORUM SHOW")
         leader = shown.optional("leader", int)
         if leader is None:
             raise NotYetError("the quorum has no leader")
         voters = {row.value("id", int): _voter(row) for row in shown.rows if row.kind == "voter"}
+        observer_ids = {row.value("id", int) for row in shown.rows if row.kind == "observer"}
+        brokers = {row.value("id", int): _registration(row, observer_ids) for row in registered}
         return Quorum(leader=leader, voters=voters, brokers=brokers, tolerates=shown.optional("tolerates", int) or 0)
+
+    def stored_defaults(self, broker_ids: Sequence[int]) -> StoredDefaults:
+        with self._asking() as client, ThreadPoolExecutor() as threads:
+
+            def configs_of(name: int | str) -> dict[str, str]:
+                return _applied_configs(client.ask("CONFIG GET", f"broker/{name}"), is_for_all=name == "")
+
+            of_all_brokers, *of_each = threads.map(configs_of, ["", *broker_ids])
+        return StoredDefaults(of_all_brokers, dict(zip(broker_ids, of_each, strict=True)))
+
+    def cluster_acls(self) -> list[AccessControlEntryRecord]:
+        with self._asking() as client:
+            return [_cluster_acl(row) for row in client.all_rows("ACL LIST", "cluster/", pattern="MATCH")]
 
     def conflicts(self, nodes: Sequence[Server]) -> dict[Server, str]:
         def ask(node: Server) -> str:
@@ -203,8 +222,32 @@ def _reasons(health: Reply) -> list[tuple[str, str]]:
     return list(zip(codes, health.values("reasons", str), strict=False))
 
 
-def _registration(row: ReplyRow) -> Registration:
-    return Registration(row.value("epoch", int), row.value("fenced", bool))
+def _registration(row: ReplyRow, observer_ids: Collection[int]) -> Registration:
+    return Registration(row.value("epoch", int), row.value("fenced", bool), row.value("id", int) in observer_ids)
+
+
+def _applied_configs(reply: Reply, *, is_for_all: bool) -> dict[str, str]:
+    """Brokers skip a stored config that they cannot use, so that their file's value counts."""
+    configs = {row.value("key", str): str(row.pairs["value"]) for row in reply.rows}
+    return {
+        name: value
+        for name, value in configs.items()
+        if why_ignored(name, is_for_all=is_for_all) is None and why_unusable(name, value) is None
+    }
+
+
+def _cluster_acl(row: ReplyRow) -> AccessControlEntryRecord:
+    """The row's own name for the resource no longer matters, since it is known to apply to the cluster."""
+    return AccessControlEntryRecord(
+        id=parse_uuid(row.value("id", str)),
+        resource_type=acls.CLUSTER_TYPE,
+        resource_name=acls.CLUSTER_NAME,
+        pattern_type=acls.LITERAL,
+        principal=row.value("principal", str),
+        host=row.value("host", str),
+        operation=acls.OPERATIONS.get(str(row.pairs["operation"]), 0),
+        permission_type=acls.PERMISSIONS.get(str(row.pairs["permission"]), 0),
+    )
 
 
 def _voter(row: ReplyRow) -> Voter:

@@ -16,7 +16,7 @@ from yakt.config.arguments import directory_path, parsed_by
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.net import open_files
-from yakt.ops.apply import report
+from yakt.ops.apply import access, lost_records, report
 from yakt.ops.apply.cluster import LineCluster
 from yakt.ops.apply.directory import ClusterDirectory, read_directory
 from yakt.ops.apply.goal import Goal
@@ -47,8 +47,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.usage = "yakt apply DIR [OPTION …] [-- OPTION OF yakt roll …]"
     parser.epilog = (
         "The command runs `ssh HOST sudo -n sh` for each host. Its status is 0 if all hosts match, and 1 if it has "
-        "refused and changed no server. With 5, a dry run has found differences, a host was skipped, or the run has "
-        "stopped midway: repeat the command to resume."
+        "refused and changed no server. With 5, a dry run has found differences, a host was skipped, a broker no "
+        "longer serves, or the run has stopped midway: repeat the command to resume."
     )
     parser.add_argument("directory", type=directory_path, metavar="DIR", help="the directory from `yakt init`")
     parser.add_argument("--dry-run", action="store_true", help="print the plan and any refusal; change nothing")
@@ -62,6 +62,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     for option, text in _HOST_OPTIONS.items():
         parser.add_argument(option, type=_parse_hosts, action="extend", default=[], metavar="HOST,…", help=text)
     parser.add_argument(
+        "--accept",
+        type=parsed_by(_parse_settings),
+        action="extend",
+        default=[],
+        metavar="SETTING,…",
+        help="change these settings, although that looks like a slip that deletes records or changes who has access",
+    )
+    parser.add_argument(
         "--timeout",
         type=parsed_by(parse_seconds),
         default=1800.0,
@@ -73,6 +81,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def _parse_hosts(text: str) -> list[str]:
     return [host.strip().strip("[]").lower().removesuffix(".") for host in text.split(",")]
+
+
+def _parse_settings(text: str) -> list[str]:
+    known = (*lost_records.SETTINGS, *access.SETTINGS)
+    names = [name.strip() for name in text.split(",")]
+    for name in names:
+        if name not in known:
+            raise ValueError(
+                f'"{printable(name.partition("=")[0])}" needs no --accept, or has a value: use {", ".join(known)}'
+            )
+    return names
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -114,6 +133,7 @@ def _with_options(goal: Goal, arguments: argparse.Namespace, wheels: Wheels | No
     return attrs.evolve(
         goal,
         release=None if wheels is None else wheels.release,
+        accept=frozenset(arguments.accept),
         skip=frozenset(arguments.skip),
         overwrite=frozenset(arguments.overwrite),
         empty_disk=frozenset(arguments.empty_disk),
@@ -177,6 +197,8 @@ class _Run:
         has_roll = any(state != "pending" for state in self._roller.progress().values())
         if has_roll:
             self._progress.say("brokers: resume the unfinished roll")
+        for line in report.harms(plan):
+            self._progress.say(line)
         for line in report.lockouts(plan, self._directory.layout.rotation, self._directory.other_logins):
             self._progress.say(line)
         for warning in report.warnings(plan):

@@ -12,7 +12,7 @@ from yakt.errors import ConfigError
 from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.apply.keys import key_problems
 from yakt.ops.apply.ports import StoppedError
-from yakt.ops.apply.setups import setup_of
+from yakt.ops.apply.setups import first_certificate, setup_of
 from yakt.ops.setup.init import broker_files, journal, ledger, logins, pem
 from yakt.ops.setup.init.contents import BROKER_LOGIN, Files
 from yakt.ops.setup.init.formats import decoded
@@ -89,7 +89,9 @@ def read_directory(directory: Path) -> ClusterDirectory:
         raise StoppedError("\n".join(problems))
 
     # The hosts may still have the files from before the user's first edit.
-    return ClusterDirectory(layout, files, goal, ledger.load(directory).with_texts(recorded.values()))
+    valid = ClusterDirectory(layout, files, goal, ledger.load(directory).with_texts(recorded.values()))
+    administrator = first_certificate(files.get(valid.login.relative_to(directory), ""))
+    return attrs.evolve(valid, goal=attrs.evolve(goal, administrator=administrator))
 
 
 def node_config(node: Server, setup: Setup) -> Config:

@@ -5,6 +5,7 @@ from enum import StrEnum, auto
 
 import attrs
 
+from yakt.metadata.records import AccessControlEntryRecord
 from yakt.ops.apply.goal import Release, Server, Setup
 
 
@@ -52,6 +53,8 @@ class Found:
     """Each directory that the installed or the wanted settings name."""
     is_stale: bool = False
     """Whether the process is older than its files or its software."""
+    has_unread_settings: bool = False
+    """Whether the process is older than its settings, which therefore may not be the ones that it runs with."""
     has_machine_record: bool = False
     has_stray_process: bool = False
     """Whether the server runs outside its service."""
@@ -66,6 +69,10 @@ class Found:
     @property
     def has_data(self) -> bool:
         return any(directory.has_data for directory in self.directories.values())
+
+    @property
+    def has_partitions(self) -> bool:
+        return any(directory.has_partitions for directory in self.directories.values())
 
 
 @attrs.frozen
@@ -82,6 +89,8 @@ class Registration:
 
     epoch: int
     is_fenced: bool
+    has_reached_leader: bool = True
+    """A new leader takes every broker for alive until its session ends, even one that it refuses."""
 
 
 @attrs.frozen(kw_only=True)
@@ -98,6 +107,15 @@ class Quorum:
         return broker_id in self.brokers and not self.brokers[broker_id].is_fenced
 
 
+@attrs.frozen
+class StoredDefaults:
+    """The valid broker configs in the metadata log, which override the brokers' files."""
+
+    of_all_brokers: Mapping[str, str] = attrs.Factory(dict)
+    of_broker: Mapping[int, Mapping[str, str]] = attrs.Factory(dict)
+    """Only of the brokers that were asked about."""
+
+
 @attrs.frozen(kw_only=True)
 class Facts:
     """One survey. `found` lacks the servers of skipped and unreachable hosts."""
@@ -109,3 +127,7 @@ class Facts:
     why_no_quorum: str = ""
     conflicts: Mapping[Server, str] = attrs.Factory(dict)
     """What nodes report about logs that contradict one another."""
+    stored: StoredDefaults | None = None
+    """None if the quorum has not told."""
+    cluster_acls: Sequence[AccessControlEntryRecord] | None = None
+    """The ACLs that apply to the cluster. None if the quorum has not told, or if no server changes."""

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import attrs
 
+from yakt.config.settings import Config
 from yakt.ops.setup.init.installation import BROKER, NODE, Role
 
 
@@ -38,6 +39,12 @@ class Setup:
     """The data directories. The first has the metadata log."""
     authorities: Sequence[Authority] = ()
     """The CAs in `ca.pem`. The first has signed the server's certificate."""
+    config: Config | None = attrs.field(default=None, repr=False)
+    """A node's settings. None if this release cannot read them."""
+    properties: Mapping[str, str] = attrs.field(factory=dict, repr=False)
+    """A broker's settings, as Kafka reads them."""
+    certificates: Mapping[str, bytes] = attrs.field(factory=dict, repr=False)
+    """The first certificate in each of a broker's PEM files, in DER form, by the file's path."""
 
 
 @attrs.frozen
@@ -61,7 +68,11 @@ class Goal:
     """The rotation's stage, as the ledger records it."""
     retiring_authorities: frozenset[str] = frozenset()
     """The digests of the CAs that the last rotation replaces."""
+    administrator: bytes | None = attrs.field(default=None, repr=False)
+    """The certificate with which the run logs in, in DER form."""
     release: Release | None = None
+    accept: frozenset[str] = frozenset()
+    """The settings whose change is intended, although it looks like a slip."""
     skip: frozenset[str] = frozenset()
     overwrite: frozenset[str] = frozenset()
     empty_disk: frozenset[str] = frozenset()

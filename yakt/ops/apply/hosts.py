@@ -157,6 +157,7 @@ class SshHosts:
             setup=setup,
             directories={path: _directory(facts, number) for number, path in enumerate(paths)},
             is_stale=bool(facts["stale"]),
+            has_unread_settings=bool(facts["unread"]),
             has_machine_record=bool(facts["record"]),
             has_stray_process=bool(facts["stray"]),
             release=Release(release[0], release[-1]) if release else None,

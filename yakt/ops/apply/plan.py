@@ -83,6 +83,21 @@ class Plan:
     def has_work(self) -> bool:
         return bool(self.switches or self.new_voters or self.old_voter_ids or self.retirements)
 
+    def former_properties(self, broker: Server) -> Mapping[str, str] | None:
+        """The settings with which a broker has run; None if it is new, or if no host has them.
+
+        On a host that lacks them, those on the broker's earlier host count, and otherwise those of another broker.
+        """
+        installed = {
+            server: found.setup.properties
+            for server, found in self.facts.found.items()
+            if server.role == BROKER and found.setup.id == server.id
+        }
+        if broker in installed or broker.id not in self.ids_with_data:
+            return installed.get(broker)
+        nearest_first = sorted(installed, key=lambda other: (other.id != broker.id, other.id))
+        return installed[nearest_first[0]] if nearest_first else None
+
 
 def make_plan(goal: Goal, facts: Facts, ledger: Ledger) -> Plan:
     """Decide what differs."""

@@ -4,7 +4,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Protocol, TypeVar
 
 from yakt.errors import YaktError
-from yakt.ops.apply.facts import Found, Process, Quorum
+from yakt.metadata.records import AccessControlEntryRecord
+from yakt.ops.apply.facts import Found, Process, Quorum, StoredDefaults
 from yakt.ops.apply.goal import Server
 from yakt.ops.apply.plan import Switch
 from yakt.ops.roll.roll_file import State
@@ -51,6 +52,12 @@ class Cluster(Protocol):
 
     def quorum(self) -> Quorum:
         """The present voters and brokers."""
+
+    def stored_defaults(self, broker_ids: Sequence[int]) -> StoredDefaults:
+        """The stored configs of all brokers, and those of each of these."""
+
+    def cluster_acls(self) -> list[AccessControlEntryRecord]:
+        """The ACLs that apply to the cluster."""
 
     def conflicts(self, nodes: Sequence[Server]) -> dict[Server, str]:
         """What these nodes report about logs that contradict one another. Raises nothing."""

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
-from yakt.ops.apply import disks
+from yakt.ops.apply import access, disks, lost_records
 from yakt.ops.apply.facts import Found
 from yakt.ops.apply.goal import Authority, Goal, Server
+from yakt.ops.apply.harm import refused_slips
 from yakt.ops.apply.plan import Plan
 from yakt.ops.apply.report import describe_file
 from yakt.ops.setup.init.installation import NODE
@@ -31,6 +32,7 @@ def refusals(plan: Plan, ledger: Ledger) -> list[str]:
             *_voting_without_disk(plan, server, found),
         ]
         reasons += [f"{server}: {problem}" for problem in problems]
+    reasons += refused_slips([*lost_records.harms(plan), *access.harms(plan)], goal.accept)
     return [*reasons, *_unknown_voters(plan), *_unknown_brokers(plan), *_conflicts(plan), *_no_way_to_a_quorum(plan)]
 
 

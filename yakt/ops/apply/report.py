@@ -1,10 +1,12 @@
-"""A plan in words. Pure. Settings are named without their values, which can be passwords."""
+"""A plan in words. Pure. Only the values of retentions are shown, because others can be passwords."""
 
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from yakt.ops.apply import access, lost_records
 from yakt.ops.apply.goal import Setup
+from yakt.ops.apply.harm import harm_lines
 from yakt.ops.apply.plan import Action, Plan, Switch
 from yakt.ops.setup.init import merging
 from yakt.ops.setup.init.installation import BROKER, NODE
@@ -30,6 +32,11 @@ def plan_lines(plan: Plan) -> Iterator[str]:
     for server, reason in plan.left_out.items():
         if server.host not in plan.facts.unreachable:
             yield f"{server}: skipped, because {reason}"
+
+
+def harms(plan: Plan) -> Iterator[str]:
+    """Which records the new settings delete, whom they lock out, and whom they let in."""
+    return harm_lines([*lost_records.harms(plan), *access.harms(plan)])
 
 
 def _reasons(plan: Plan, switch: Switch) -> Iterator[str]:
@@ -67,6 +74,8 @@ def warnings(plan: Plan) -> Iterator[str]:
 
     for broker_id in plan.unlisted_broker_ids:
         yield f"broker {broker_id} is registered, but is not in the directory, so it keeps its files and its CAs"
+
+    yield from harm_lines(lost_records.overridden_files(plan))
 
     releases = {node.host: release for node in plan.nodes if (release := facts.found[node].release)}
     if plan.goal.release is None and len(set(releases.values())) > 1:

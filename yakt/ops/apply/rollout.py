@@ -10,12 +10,14 @@ Only systemd or the quorum can call a server down. That this machine cannot reac
 """
 
 from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from functools import partial
 
 import attrs
 from msgspec.structs import replace
 
-from yakt.ops.apply.facts import Facts, Process, Quorum, Registration
+from yakt.ops.apply import lost_records
+from yakt.ops.apply.facts import Facts, Process, Quorum, Registration, StoredDefaults
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Action, Plan, Switch, make_plan
 from yakt.ops.apply.ports import Cluster, Hosts, NotYetError, Progress, Roller, StoppedError
@@ -54,13 +56,32 @@ class Rollout:
                 facts = attrs.evolve(facts, quorum=self._cluster.quorum())
             except NotYetError as exc:
                 facts = attrs.evolve(facts, why_no_quorum=str(exc))
-        return make_plan(self._goal, facts, self.ledger)
+        plan = make_plan(self._goal, facts, self.ledger)
+        return plan if facts.quorum is None else self._with_stored_settings(plan)
+
+    def _with_stored_settings(self, plan: Plan) -> Plan:
+        """Add what decides whether the new files do harm. Whatever this login may not read stays unknown."""
+        facts = plan.facts
+        with suppress(NotYetError):
+            facts = attrs.evolve(facts, stored=self._stored_defaults(plan))
+        if plan.switches:
+            with suppress(NotYetError):
+                facts = attrs.evolve(facts, cluster_acls=self._cluster.cluster_acls())
+        return attrs.evolve(plan, facts=facts)
+
+    def _stored_defaults(self, plan: Plan) -> StoredDefaults:
+        """Each broker costs a request, so a run with nothing to do asks about them only if it may have to warn."""
+        stored = self._cluster.stored_defaults([broker.id for broker in plan.brokers if broker in plan.switches])
+        if len(stored.of_broker) == len(plan.brokers) or stored.of_all_brokers.keys().isdisjoint(lost_records.SETTINGS):
+            return stored
+        return self._cluster.stored_defaults([broker.id for broker in plan.brokers])
 
     def carry_out(self, plan: Plan) -> Plan:
         """Returns the plan that remains, which has work only because of servers left out. Raises StoppedError."""
         self._remember(plan)
         self._prepare(plan.switches.values())
         self._is_plan_outdated = plan.has_work  # The user's answer and the preparation can take long.
+        first_quorum = plan.facts.quorum
 
         for phase in (
             self._start_nodes,
@@ -75,6 +96,8 @@ class Rollout:
             plan = self._refreshed(plan)
             phase(plan)
 
+        if first_quorum is not None and self.has_changed_servers:
+            self._require_former_brokers(plan, first_quorum)
         plan = self._refreshed(plan)
         for server in (*plan.switches, *plan.new_voters):
             raise StoppedError(f"{server}: it has stopped or changed since its turn", server)
@@ -285,6 +308,29 @@ class Rollout:
                 raise NotYetError("it is fenced")
 
         self._progress.wait("it to serve", attempt, broker)
+        self._is_plan_outdated = True
+
+    def _require_former_brokers(self, plan: Plan, first_quorum: Quorum) -> None:
+        """Each broker that served before the run must serve after it, even if the run has not touched that broker."""
+        listed = {broker.id: broker for broker in self._goal.brokers}
+        served_ids = [broker_id for broker_id in first_quorum.brokers if first_quorum.is_serving(broker_id)]
+
+        def attempt() -> None:
+            quorum = self._cluster.quorum()
+            for broker_id in served_ids:
+                broker = listed.get(broker_id)
+                name = broker or f"broker {broker_id}"
+                if not quorum.is_serving(broker_id):
+                    has_journal = broker in plan.brokers
+                    raise StoppedError(
+                        f"{name}: it served before this run, but no longer does", broker if has_journal else None
+                    )
+
+                # A broker that the directory lacks may have been registered by hand, and then it never fetches.
+                if broker is not None and not quorum.brokers[broker_id].has_reached_leader:
+                    raise NotYetError(f"{name}: it has not reached the active controller")
+
+        self._progress.wait("the brokers to serve", attempt)
         self._is_plan_outdated = True
 
     def _resume_roll(self, plan: Plan) -> None:

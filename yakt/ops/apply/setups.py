@@ -1,11 +1,18 @@
-"""Reads the id, the data directories and the CAs from a server's files, whether wanted or installed."""
+"""Reads what a server's files say, whether they are wanted or installed."""
 
+import ssl
+import string
 import threading
 from collections.abc import Mapping
 from pathlib import Path
 
+import attrs
 import tomli
 
+from yakt.config.file import parse_config
+from yakt.config.settings import Config
+from yakt.errors import ConfigError
+from yakt.net.certificates import subject_of
 from yakt.ops.apply.goal import Authority, Setup
 from yakt.ops.setup import certs
 from yakt.ops.setup.init import broker_files, pem
@@ -13,6 +20,7 @@ from yakt.ops.setup.init.formats import decoded
 from yakt.ops.setup.init.installation import BROKER, NODE, Role
 from yakt.ops.setup.init.key_copies import digest
 from yakt.ops.setup.init.logins import CA_FILE
+from yakt.storage import properties as java_properties
 
 _DESCRIBING = threading.Lock()
 """All hosts have the same CAs. Their threads take turns, so that only the first one starts openssl."""
@@ -23,7 +31,39 @@ def setup_of(role: Role, files: Mapping[Path, str]) -> Setup:
     settings = files.get(role.settings, "")
     server_id, directories = _of_node(settings) if role == NODE else _of_broker(settings)
     authorities = [_authority(text) for text in pem.certificates(files.get(role.config / CA_FILE, ""))]
-    return Setup(files=files, id=server_id, directories=directories, authorities=authorities)
+    setup = Setup(files=files, id=server_id, directories=directories, authorities=authorities)
+    if role == NODE:
+        return attrs.evolve(setup, config=_config(settings))
+
+    in_files = {str(path): first_certificate(text) for path, text in files.items() if path.suffix == ".pem"}
+    certificates = {path: certificate for path, certificate in in_files.items() if certificate is not None}
+    return attrs.evolve(setup, properties=_as_kafka_reads(settings), certificates=certificates)
+
+
+def first_certificate(text: str) -> bytes | None:
+    """The first certificate of a PEM text in DER form; None if it has none whose subject can be read."""
+    try:
+        certificate = ssl.PEM_cert_to_DER_cert(pem.certificates(text)[0])
+        subject_of(certificate)
+    except (ValueError, IndexError, StopIteration):
+        return None
+    return certificate
+
+
+def _config(text: str) -> Config | None:
+    try:
+        return parse_config(decoded(text), NODE.settings.name)
+    except (ConfigError, ValueError):
+        return None
+
+
+def _as_kafka_reads(text: str) -> dict[str, str]:
+    """Kafka reads Latin-1, and keeps in a name whatever invisible character an editor has put before it."""
+    try:
+        properties = java_properties.parse(text.encode(errors="surrogateescape").decode("latin-1"))
+    except ValueError:
+        return broker_files.properties_in(text)
+    return {key: value.strip(string.whitespace) for key, value in properties.items()}
 
 
 def _of_node(text: str) -> tuple[int | None, list[str]]:

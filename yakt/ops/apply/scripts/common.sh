@@ -64,7 +64,11 @@ files_read_at_start() {
 # This text changes when the process is replaced, or any of its files.
 start_stamp() {
     property InvocationID
-    stat -L -c '%i %z %n' $(files_read_at_start)
+    file_stamps $(files_read_at_start)
+}
+
+file_stamps() {
+    stat -L -c '%i %z %n' "$@"
 }
 
 installed_digests() {

@@ -18,7 +18,10 @@ inspect_server() {
     fact service "$(service_state)"
     for path in $FILES; do file_fact "$path" "$path"; done
 
-    if [ "$process" = running ] && is_stale; then fact stale; fi
+    if [ "$process" = running ] && is_stale; then
+        fact stale
+        if has_unread_settings; then fact unread; fi
+    fi
     if has_stray_process; then fact stray; fi
     "inspect_$ROLE"
 }
@@ -57,18 +60,35 @@ service_state() {
     esac
 }
 
+has_stamp() {
+    [ "$(head -n 1 "$STAMP" 2> /dev/null)" = "$(property InvocationID)" ]
+}
+
 is_stale() {
-    if [ "$(head -n 1 "$STAMP" 2> /dev/null)" = "$(property InvocationID)" ]; then
+    if has_stamp; then
         [ "$(cat "$STAMP")" != "$(start_stamp)" ]
     else
         has_files_newer_than_process || runs_other_kafka
     fi
 }
 
+has_unread_settings() {
+    if has_stamp; then
+        ! grep -qxF -e "$(file_stamps "$SETTINGS" 2> /dev/null)" "$STAMP"
+    else
+        [ -n "$(find -L "$SETTINGS" -maxdepth 0 -newerct "$(start_time)" 2> /dev/null)" ]
+    fi
+}
+
+# Before version 247, systemd prints whole seconds.
+start_time() {
+    systemctl show --timestamp=us --value -p ExecMainStartTimestamp "$UNIT.service" 2> /dev/null ||
+        echo "$(property ExecMainStartTimestamp) + 1 second"
+}
+
 # Unlike the time of modification, the time of change cannot be carried over by a copy.
 has_files_newer_than_process() {
-    started=$(systemctl show --timestamp=us --value -p ExecMainStartTimestamp "$UNIT.service" 2> /dev/null) ||
-        started="$(property ExecMainStartTimestamp) + 1 second" # Before version 247, systemd prints whole seconds.
+    started=$(start_time)
     newer=$(find -L $(files_read_at_start) -maxdepth 0 -newerct "$started") || return 0
     [ -n "$newer$(find "$SOFTWARE" -maxdepth 0 -type l -newerct "$started")" ]
 }

@@ -1,0 +1,95 @@
+"""Fixtures for the command on a real directory. The hosts and the quorum are mocks that have its first files."""
+
+from unittest.mock import create_autospec
+
+import attrs
+import pytest
+
+from tests.support.init_directories import CLUSTER, edit, yakt
+from yakt.ops.apply import command
+from yakt.ops.apply.directory import read_directory
+from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, StoredDefaults, Voter
+from yakt.ops.apply.goal import Release
+from yakt.ops.setup.init import ledger
+from yakt.ops.setup.init.installation import BROKER
+
+
+def matching(goal, server):
+    setup = goal.servers[server]
+    disk = Directory(
+        meta={"node.id": str(server.id), "cluster.id": goal.cluster_id},
+        has_metadata_log=True,
+        has_partitions=server.role == BROKER,
+    )
+    return Found(
+        process=Process.RUNNING,
+        service=Service.ENABLED,
+        setup=setup,
+        directories=dict.fromkeys(setup.directories, disk),
+        release=Release("0.10.0", ""),
+    )
+
+
+@pytest.fixture
+def goal(in_cluster):
+    return read_directory(CLUSTER.absolute()).goal
+
+
+@pytest.fixture
+def hosts(goal, monkeypatch):
+    hosts = create_autospec(command.SshHosts, instance=True)
+    hosts.inspect.return_value = ({server: matching(goal, server) for server in goal.servers}, {})
+    hosts.process.return_value = Process.RUNNING
+    monkeypatch.setattr(command, "SshHosts", lambda *_: hosts)
+    return hosts
+
+
+@pytest.fixture
+def nodes(goal, hosts, monkeypatch):
+    nodes = create_autospec(command.LineCluster, instance=True)
+    nodes.conflicts.return_value = {}
+    nodes.stored_defaults.return_value = StoredDefaults()
+    nodes.cluster_acls.return_value = []
+    nodes.quorum.return_value = Quorum(
+        leader=1,
+        voters={node.id: Voter(None, is_fetching=True) for node in goal.nodes},
+        brokers={broker.id: Registration(1, is_fenced=False) for broker in goal.brokers},
+        tolerates=1,
+    )
+    monkeypatch.setattr(command, "LineCluster", lambda *_: nodes)
+    monkeypatch.setattr(command._Run, "_check", lambda *_: None)
+    return nodes
+
+
+def change(hosts, server, **changes):
+    found, _ = hosts.inspect.return_value
+    found[server] = attrs.evolve(found[server], **changes)
+
+
+def dry_run(options="", *, status=5):
+    return yakt(f"apply cluster --dry-run {options}", status)
+
+
+def refused(options=""):
+    said = yakt(f"apply cluster --yes {options}", 1)
+    assert said.endswith("No server has changed.")
+    return said
+
+
+def append(lines, files="*/server.properties"):
+    for path in CLUSTER.glob(files):
+        path.write_text(f"{path.read_text()}{lines}\n")
+
+
+def replace(old, new, files="*/server.properties"):
+    for path in CLUSTER.glob(files):
+        edit(path.relative_to(CLUSTER), old, new)
+
+
+def install(hosts):
+    """The hosts get the directory's present files, as after a run."""
+    directory = read_directory(CLUSTER.absolute())
+    found, _ = hosts.inspect.return_value
+    found.update({server: matching(directory.goal, server) for server in directory.goal.servers})
+    texts = (text for setup in directory.goal.servers.values() for text in setup.files.values())
+    ledger.store(CLUSTER, directory.ledger.with_texts(texts))

@@ -1,0 +1,153 @@
+"""A run locks out neither the brokers nor the administrator, and loses no authorizer. Moves to ACLs still run."""
+
+import re
+import shlex
+
+import attrs
+import pytest
+
+from tests.ops.apply.mocks import append, dry_run, install, refused, replace
+from yakt.client.replies import ReplyRow
+from yakt.ops.apply import cluster
+from yakt.ops.apply.ports import NotYetError
+
+NODES = "*/node.toml"
+BROKERS = "*/server.properties"
+OF_NODES = (', "User:all-brokers"', "", NODES)
+OF_BROKERS = (";User:all-brokers", "", BROKERS)
+
+
+def acl(principal="User:all-brokers", operation="CLUSTER_ACTION", permission="ALLOW", host="*"):
+    pairs = {"id": "A" * 22, "principal": principal, "operation": operation, "permission": permission, "host": host}
+    return cluster._cluster_acl(ReplyRow("acl", pairs))
+
+
+def is_silent(said):
+    return not re.search("lock|unknown", said)
+
+
+@pytest.mark.slow_variants(quick=2)
+@pytest.mark.parametrize(
+    ("change", "words", "setting"),
+    [
+        (OF_NODES, "n1, n2, n3: the new node.toml locks out the brokers: User:all-brokers is no", "super_users"),
+        (OF_BROKERS, "n1, b2, b3: the new server.properties locks out the other brokers", "super.users"),
+        ((*OF_NODES[:2], "n2/node.toml"), "yakt: n2: the new node.toml locks out the brokers", "super_users"),
+        (('"User:CN=admin", ', "", NODES), "locks out the administrator: User:CN=admin", "super_users"),
+        (("\nprincipal =", "\n#principal =", NODES), "locks out the brokers: User:CN=broker12", "super_users"),
+        ((",DEFAULT", "", NODES), "locks out the administrator: the listener", "super_users"),
+        (("[kafka]", '[kafka]\nprotocol = "SASL_SSL"', NODES), "the brokers: the listener has another", "super_users"),
+        (("CONTROLLER:SSL", "CONTROLLER:PLAINTEXT", "b2/server.properties"), "locks out the brokers", "super_users"),
+        (("User:CN=admin;", "", BROKERS), "server.properties locks out the administrator", "super.users"),
+        (("admin;User", "admin,User", BROKERS), "locks out the other brokers", "super.users"),
+        (("client.auth=required", "client.auth=none", BROKERS), "User:ANONYMOUS is no super user", "super.users"),
+        (("\nssl.principal", "\n#ssl.principal", BROKERS), "User:CN=broker11 is no super user", "super.users"),
+        (("\nauthorizer", "\n#authorizer", BROKERS), "loses its authorizer", "authorizer.class.name"),
+        (("authorizer.class", "authoriser.class", "b3/server.properties"), "b3: the broker", "authorizer.class.name"),
+    ],
+)
+def test_a_lockout_or_a_lost_authorizer_changes_no_server(hosts, nodes, change, words, setting):
+    replace(*change)
+    assert words in refused()
+    assert not hosts.prepare.called
+    dry_run(f"--accept {setting}")
+
+
+def test_the_brokers_move_to_acls_with_the_advised_command(nodes):
+    replace(*OF_NODES)
+    replace(*OF_BROKERS)
+    [command] = set(re.findall(r"`(yakt acl add cluster/ .*?)`", refused()))
+    *_, principal, _, operation = shlex.split(command)
+    nodes.cluster_acls.return_value = [acl(principal, operation)]
+    assert is_silent(dry_run())
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize(
+    ("cluster_acls", "allow_without_acl", "is_admitted"),
+    [
+        ([acl(), acl("User:*", "ALL", "DENY")], False, False),
+        ([acl(operation="ALL")], False, True),
+        ([acl("User:*")], False, True),
+        ([acl(operation="ALTER"), acl("User:other")], False, False),
+        ([], True, True),
+        ([acl("User:CN=prometheus", "DESCRIBE")], True, False),
+    ],
+)
+def test_the_clusters_acls_decide(nodes, cluster_acls, allow_without_acl, is_admitted):
+    replace(*OF_NODES)
+    replace("first_monitoring_user", f"allow_without_acl = {str(allow_without_acl).lower()} #", NODES)
+    nodes.cluster_acls.return_value = cluster_acls
+    assert ("locks out" in dry_run(status=5 if is_admitted else 1)) != is_admitted
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize("answer", [[acl(host="10.0.0.0/8")], NotYetError("no leader")], ids=["one host", "no answer"])
+def test_a_lockout_that_is_not_certain_gets_a_warning(nodes, answer):
+    replace(*OF_NODES)
+    nodes.cluster_acls.side_effect = [answer]
+    assert "it is unknown whether the new settings admit the brokers" in dry_run()
+
+
+@pytest.mark.slow
+def test_other_edits_of_a_cluster_with_acls_say_nothing_even_if_the_acls_are_unknown(hosts, nodes):
+    replace(*OF_NODES)
+    replace(*OF_BROKERS)
+    install(hosts)
+    replace('"User:CN=admin"', '"User:CN=admin", "User:CN=alice"', NODES)
+    append("num.io.threads=9")
+    nodes.cluster_acls.side_effect = NotYetError("no leader")
+    assert is_silent(dry_run())
+
+
+@pytest.mark.slow
+def test_a_principal_that_is_renamed_everywhere_and_the_end_of_a_lockout_are_not_refused(hosts, nodes):
+    replace("all-brokers", "brokers", NODES)
+    replace("all-brokers", "brokers")
+    assert is_silent(dry_run())
+    replace(', "User:brokers"', "", NODES)
+    install(hosts)
+    replace('"User:CN=admin"', '"User:CN=admin", "User:brokers"', NODES)
+    assert is_silent(dry_run())
+
+
+@pytest.mark.slow
+def test_a_move_to_passwords_names_the_outage_and_is_judged_by_the_user(nodes):
+    replace("[kafka]", '[kafka]\nprotocol = "SASL_SSL"', NODES)
+    replace("CONTROLLER:SSL", "CONTROLLER:SASL_SSL")
+    append("sasl.mechanism.controller.protocol=PLAIN")
+    append('listener.name.controller.plain.sasl.jaas.config=Module required username="broker" password="secret";')
+    said = refused()
+    assert ("User:broker is no super user" in said, "secret" in said) == (True, False)
+    nodes.cluster_acls.return_value = [acl("User:broker")]
+    assert "lock out the brokers until those run with their own new files" in dry_run()
+
+
+def test_skipped_brokers_are_protected_but_those_that_have_never_run_need_no_access_yet(goal, hosts, nodes):
+    replace(*OF_NODES)
+    for server in goal.brokers:
+        del hosts.inspect.return_value[0][server]
+    assert "locks out the brokers" in refused("--skip b2,b3,n1")
+    nodes.quorum.return_value = attrs.evolve(nodes.quorum.return_value, brokers={})
+    assert "locks out the brokers" in dry_run("--skip b2,b3,n1")
+
+
+@pytest.mark.slow
+def test_an_administrator_with_only_the_permissions_of_a_run_gets_a_warning(nodes):
+    replace('"User:CN=admin", ', "", NODES)
+    nodes.cluster_acls.return_value = [acl("User:CN=admin", "DESCRIBE")]
+    assert "could change neither ACLs nor voters" in dry_run()
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        (("required = true", "", NODES), "anyone who reaches the node may"),
+        (("[access]", "[access]\nignore_acls = true", NODES), "every user who has logged in may do everything"),
+        (("super.users", "allow.everyone.if.no.acl.found=true\nsuper.users"), "a resource that has no ACL"),
+    ],
+)
+def test_a_setting_that_lets_more_clients_in_is_named(nodes, change, words):
+    replace(*change)
+    assert words in dry_run()

@@ -1,0 +1,146 @@
+"""What a server's settings say about logins: whom its listeners admit, and how a broker logs in at others. Pure."""
+
+import re
+from collections.abc import Mapping
+
+import attrs
+
+from yakt.config.settings import Config
+from yakt.image.access import AccessRules
+from yakt.metadata.acls import ANONYMOUS
+from yakt.net.certificates import principal_of
+from yakt.ops.apply.goal import Setup
+
+AUTHORIZER = "authorizer.class.name"
+ALLOW_EVERYONE = "allow.everyone.if.no.acl.found"
+_STANDARD_AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+_PASSWORD_MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+
+
+@attrs.frozen
+class Login:
+    """How a client connects. The certificate is in DER form. It and the user's name are None if they are unknown."""
+
+    protocol: str
+    certificate: bytes | None = None
+    user: str | None = None
+
+
+@attrs.frozen(kw_only=True)
+class Listener:
+    """Whom one listener of a node or a broker serves."""
+
+    protocol: str
+    """Kafka's name for it, such as SASL_SSL; empty if the server has no such listener."""
+    mapping: str | None
+    """The rule that makes a certificate a principal; None if the listener asks for no certificate."""
+    anonymous: str
+    """The principal of a client that has not logged in; empty if no permission can admit such a client."""
+    rules: AccessRules | None
+    """None if every client may do everything."""
+
+    def principal_of(self, login: Login) -> str | None:
+        """Empty for a client that cannot log in, and None if that is unknown."""
+        if login.protocol != self.protocol:
+            return ""
+        if self.protocol.startswith("SASL"):
+            return None if login.user is None else f"User:{login.user}"
+        if self.protocol != "SSL" or self.mapping is None:
+            return self.anonymous
+        try:
+            return None if login.certificate is None else principal_of(login.certificate, self.mapping)
+        except ValueError:  # Kafka may understand a rule that we do not.
+            return None
+
+
+# --- nodes
+
+
+def line_listener(node: Config) -> Listener:
+    """Where the administrator logs in."""
+    return _of_node(node, "SSL" if node.line.tls else "PLAINTEXT", asks_for_certificate=True)
+
+
+def controller_listener(node: Config) -> Listener:
+    """Where the brokers log in."""
+    if node.kafka is None:
+        return _of_node(node, "", asks_for_certificate=False)
+    protocol = ("SASL_" if node.kafka.has_sasl else "") + ("SSL" if node.kafka.tls else "PLAINTEXT")
+    return _of_node(node, protocol, asks_for_certificate=node.kafka.client_auth != "none")
+
+
+def _of_node(node: Config, protocol: str, *, asks_for_certificate: bool) -> Listener:
+    rules = AccessRules(node.super_users, node.access.allow_without_acl, node.access.ignore_acls)
+    return Listener(
+        protocol=protocol,
+        mapping=node.tls.principal if node.tls is not None and asks_for_certificate else None,
+        anonymous="" if node.access.required else ANONYMOUS,
+        rules=rules if node.access.required else None,
+    )
+
+
+# --- brokers
+
+
+def inter_broker_listener(properties: Mapping[str, str]) -> Listener | None:
+    """Where the other brokers and the administrator log in. None if a plug-in or a config provider decides."""
+    name = _inter_broker_name(properties)
+    authorizer = properties.get(AUTHORIZER, "")
+    super_users = properties.get("super.users", "")
+    mapping = _of_listener(properties, name, "ssl.principal.mapping.rules") or "DEFAULT"
+    has_plug_in = authorizer not in ("", _STANDARD_AUTHORIZER) or _of_listener(
+        properties, name, "principal.builder.class"
+    )
+    if not properties or has_plug_in or "${" in super_users + mapping:
+        return None
+
+    rules = AccessRules(frozenset(user.strip() for user in super_users.split(";")), allows_everyone(properties))
+    asks_for_certificate = _of_listener(properties, name, "ssl.client.auth").lower() in ("required", "requested")
+    return Listener(
+        protocol=_protocol(properties, name),
+        mapping=mapping if asks_for_certificate else None,
+        anonymous=ANONYMOUS,
+        rules=rules if authorizer else None,
+    )
+
+
+def allows_everyone(properties: Mapping[str, str]) -> bool:
+    """Whether a broker's authorizer allows all operations on a resource that has no ACL."""
+    return properties.get(ALLOW_EVERYONE, "").lower() == "true"
+
+
+def login_at_nodes(broker: Setup) -> Login:
+    """How a broker connects to its controllers."""
+    name = broker.properties.get("controller.listener.names", "").partition(",")[0].strip()
+    return _login(broker, name, "sasl.mechanism.controller.protocol")
+
+
+def login_at_brokers(broker: Setup) -> Login:
+    """How a broker connects to the leaders of its partitions."""
+    return _login(broker, _inter_broker_name(broker.properties), "sasl.mechanism.inter.broker.protocol")
+
+
+def _login(broker: Setup, listener: str, mechanism_key: str) -> Login:
+    properties = broker.properties
+    key_store = _of_listener(properties, listener, "ssl.keystore.location")
+    mechanism = properties.get(mechanism_key, "GSSAPI").upper()
+    jaas = properties.get(f"listener.name.{listener.lower()}.{mechanism.lower()}.sasl.jaas.config", "")
+    user = re.search(r'\busername\s*=\s*"([^"\\$]+)"', jaas) if mechanism in _PASSWORD_MECHANISMS else None
+    return Login(_protocol(properties, listener), broker.certificates.get(key_store), user[1] if user else None)
+
+
+def _inter_broker_name(properties: Mapping[str, str]) -> str:
+    return properties.get("inter.broker.listener.name") or properties.get("security.inter.broker.protocol", "PLAINTEXT")
+
+
+def _protocol(properties: Mapping[str, str], listener: str) -> str:
+    """Without an entry in the map, a listener is named after its protocol, or is that of the controllers."""
+    for entry in properties.get("listener.security.protocol.map", "").upper().split(","):
+        name, _, protocol = entry.rpartition(":")
+        if name.strip() == listener.upper():
+            return protocol.strip()
+    return listener.upper() if listener.upper() in ("SSL", "SASL_SSL", "SASL_PLAINTEXT") else "PLAINTEXT"
+
+
+def _of_listener(properties: Mapping[str, str], listener: str, key: str) -> str:
+    return properties.get(f"listener.name.{listener.lower()}.{key}", properties.get(key, ""))
