@@ -46,7 +46,7 @@ PARTS = {
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
     "kubernetes": ("tests/machines/kubernetes/",),
-    "disks": ("tests/lifecycle/test_full_disks.py",),
+    "disks": ("tests/lifecycle/test_full_disks.py", *_real("archives_and_mirrors")),
     "apply": (
         "tests/ops/apply/",
         "tests/lifecycle/test_apply.py",

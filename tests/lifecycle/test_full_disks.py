@@ -15,8 +15,8 @@ from tests.support.polling import eventually
 
 pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.before_release]
 PAGE = "full-disks.md"
-WAIT_FOR_SPACE = "5. Wait until all brokers have space"
-PUT_BACK = "6. Put everything back"
+WAIT_FOR_SPACE = "6. Wait until all brokers have space"
+PUT_BACK = "7. Put everything back"
 RETENTION_CHECK_S = 300
 VOLUME_MIB = 300
 ROOM_MIB = 85
@@ -128,8 +128,8 @@ def shorten_retention(cluster, case):
     operator.words["TOPIC"] = re.findall(r"(?m)/([^/]+)-\d+$", largest)[-1]
     assert operator.words["TOPIC"] == flood.TOPIC
     assert ("retention.ms" in operator.follow_manual(PAGE, "2. Find the topic", 1)) == case.has_own_retention
-    operator.follow_manual(PAGE, "3. Refuse the topic's writes", 1 if case.is_super_user else 0)
-    operator.follow_manual(PAGE, "4. Shorten the retention, and start the brokers", **{"1h": "1s"})
+    operator.follow_manual(PAGE, "4. Refuse the topic's writes", 0, 2 if case.is_super_user else 1)
+    operator.follow_manual(PAGE, "5. Shorten the retention, and start the brokers", **{"1h": "1s"})
 
 
 def wait_for_space(cluster, case):
@@ -159,8 +159,9 @@ def put_back(cluster, case):
         operator.type(create_reserves.replace("DIRECTORIES", f"{NODE_DATA[host]} {BROKER_DATA[host]}"), host)
 
     operator.follow_manual(PAGE, PUT_BACK, 0)
-    if case.has_own_retention:
+    if not case.is_super_user:
         operator.follow_manual(PAGE, PUT_BACK, 1)
+    assert operator.follow_manual(PAGE, "8. Start the mirrors").strip() == "restored"
 
 
 def settings_and_reserves(cluster):

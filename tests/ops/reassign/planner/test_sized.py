@@ -139,7 +139,8 @@ def test_a_giant_partition_is_named_and_gets_a_broker_to_itself_until_it_is_spli
     assert "partition t:0 (500 B) alone is more than a broker's share" in said
     assert stored(after) == {1: 500, 2: 100, 3: 100, 4: 100}
     assert outcome(small("aaaa", [([1], 100)] * 5 + others), BYTES)[1] == ""
-    assert "lower its retention, which deletes its oldest records" in said
+    assert said.index("docs/full-disks.md") < said.index("lower its retention, which deletes its oldest records")
+    assert "for a tiered topic, lower only local.retention.ms" in said
     after, said = outcome(small("aaaa", [([1], 100), *others]), BYTES)
     assert (set(stored(after).values()), said) == ({100}, "")
 

@@ -76,7 +76,9 @@ class Obstacles:
         if size > share * (1 + TOLERANCE):
             return (
                 f"partition {name} ({format_size(size)}) alone is more than a broker's share: spread that topic's "
-                "data over more partitions, or lower its retention, which deletes its oldest records for good"
+                "data over more partitions, or read the cautions in docs/full-disks.md about archives, mirrors and "
+                "programs' state, and then lower its retention, which deletes its oldest records for good; "
+                "for a tiered topic, lower only local.retention.ms"
             )
         if self._fixed[broker] > share * (1 + TOLERANCE):
             return "too many bytes are in partitions that --topics leaves out, or that have a cordoned broker"
