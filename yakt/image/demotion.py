@@ -4,6 +4,12 @@ from yakt.image.state import State
 from yakt.metadata.demotion import DEMOTED, Demotion, parse_demotion
 from yakt.metadata.rows import BROKER_CONFIG, BrokerEvidence, BrokerSigns
 
+KILL_ADVICE = (
+    "kill its process with SIGKILL: on its host, run `sudo systemctl kill --signal=KILL kafka`, "
+    "or without systemd `kill -9 PID` (docs/broker-failures.md)"
+)
+"""How to end a broker that may serve while it is stalled. SIGTERM would start a controlled shutdown."""
+
 
 def demotion_of(state: State, broker_id: int) -> Demotion | None:
     """The broker's own value of `yakt.demoted`; None if it has no valid one."""

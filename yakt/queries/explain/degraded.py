@@ -7,6 +7,7 @@ from yakt.controller.catch_up import CATCH_UP_S
 from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.image.demotion import (
+    KILL_ADVICE,
     degraded_brokers,
     demotion_of,
     is_demoted,
@@ -135,9 +136,9 @@ def _sparing(broker_id: int) -> Iterator[Finding]:
         "that, and would go on acknowledging records with acks=1 that are then lost."
     )
     yield Finding(
-        "Repair its metadata disk or its connection to the controllers. If that takes too long, or if writes fail, "
-        f"check WHATIF DOWN brokers=[{broker_id}] and kill its process. A controlled shutdown would move the "
-        "leaderships first."
+        "Repair its metadata disk or its connection to the controllers. Do not stop it with SIGTERM, whose controlled "
+        "shutdown would move the leaderships first. If the repair takes too long, or if writes fail, "
+        f"check WHATIF DOWN brokers=[{broker_id}] and {KILL_ADVICE}."
     )
 
 
