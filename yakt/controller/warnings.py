@@ -9,10 +9,10 @@ It names no topic that the command does not name, since the sender may not be al
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from yakt.controller import access_warnings
+from yakt.controller import access_warnings, config_warnings
 from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.partition_jobs import LOOKUP_MAX
-from yakt.image.demotion import may_serve_while_stalled, stalled_brokers
+from yakt.image.demotion import KILL_ADVICE, may_serve_while_stalled, stalled_brokers
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, is_unclean_election_allowed
 from yakt.image.lookups import find_broker, find_partition, find_topic
 from yakt.image.min_isr import Minimums
@@ -62,7 +62,7 @@ def deposing_stalled(state: State, leaders: Iterable[int]) -> Iterator[str]:
 def _stalled_leader(broker_id: int) -> str:
     return (
         f"Broker {broker_id} is stalled, so it does not learn of a new leader, and can go on acknowledging records "
-        "with acks=1 that are then lost: kill its process."
+        f"with acks=1 that are then lost: {KILL_ADVICE}."
     )
 
 
@@ -354,6 +354,18 @@ def _reassign(
             f"leader election{', which this topic allows,' if is_allowed else ''} may choose a new, empty replica, "
             "and then all records are lost."
         )
+    # A new first replica counts like a new one, because it becomes the leader at the next preferred election.
+    receivers = [one for one in wanted if one not in row.replicas or one == wanted[0] != row.replicas[0]]
+    yield from config_warnings.of_moved_partition(state, context.topic_defaults, row, receivers, row.replicas)
+    yield from _harm(state, context, decision)
+
+
+def _elect(state: State, command: c.ElectLeader, context: DecisionContext, decision: Decision) -> Iterator[str]:
+    row = find_partition(state, command.topic, command.partition)
+    changes = [record for record in _records(decision) if isinstance(record, PartitionChangeRecord)]
+    elected = [change.leader for change in changes if change.leader in row.replicas]
+    holders = row.replicas if row.leader == NO_LEADER else [row.leader]
+    yield from config_warnings.of_moved_partition(state, context.topic_defaults, row, elected, holders)
     yield from _harm(state, context, decision)
 
 
@@ -413,7 +425,7 @@ WARN: dict[type, Warn] = {
     c.DeletePartition: _delete_partition,
     c.ReassignPartition: _reassign,
     c.CancelReassignment: _harm_only,
-    c.ElectLeader: _harm_only,
+    c.ElectLeader: _elect,
     c.AlterIsr: _alter_isr,
     c.SetFeatures: _set_features,
     c.AddAcls: access_warnings.add_acls,
