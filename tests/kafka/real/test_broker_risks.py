@@ -223,3 +223,34 @@ async def test_the_remedies_end_the_risks_of_brokers_and_keep_old_records(kafka_
                 await trio.to_thread.run_sync(follow_all_remedies, scene)
             finally:
                 processes.kill_all([scene.controller, scene.old, scene.new])
+
+
+async def test_a_stored_default_that_overrides_a_longer_retention_in_the_file_is_noted(kafka_tools, tmp_path):
+    tools = kafka_tools(NEWEST)
+    quorum_port, port = free_ports(2)
+    common = {"voters": [f"1@127.0.0.1:{quorum_port}"], "release": tools.release, "report": print}
+    controller = KafkaController(id=1, port=quorum_port, log_path=tmp_path / "1.log", data=tmp_path / "1", **common)
+    controller.format(tools, CLUSTER_ID)
+    broker = BrokerProcess(
+        id=11, port=port, log_path=tmp_path / "11.log", cluster_id=CLUSTER_ID, directory=tmp_path, replication=1,
+        more={"log.retention.hours": str(365 * 24)}, **common,
+    )  # fmt: skip
+
+    def follow_the_note():
+        bootstrap = "--bootstrap-server", broker.address
+        ninety_days = f"log.retention.ms={90 * 86_400_000}"
+        tools("configs", *bootstrap, "--alter", "--broker-defaults", "--add-config", ninety_days)
+        note = eventually(lambda: check(*bootstrap).get("file_retention_overridden"))
+        assert "90 days instead of 365 days on broker 11" in note["consequence"]
+        [(_, *words)] = [words for words in printed_commands(*bootstrap) if words[-1].startswith("log.")]
+        tools("configs", *words)
+        eventually(lambda: "file_retention_overridden" not in check(*bootstrap))
+
+    async with trio.open_nursery() as nursery:
+        try:
+            controller.start(nursery)
+            broker.start(nursery)
+            await processes.wait_serving([controller, broker], 2 * HANGS_S)
+            await trio.to_thread.run_sync(follow_the_note)
+        finally:
+            processes.kill_all([controller, broker])
