@@ -158,9 +158,7 @@ def put_back(cluster, case):
     for host in BROKERS:
         operator.type(create_reserves.replace("DIRECTORIES", f"{NODE_DATA[host]} {BROKER_DATA[host]}"), host)
 
-    operator.follow_manual(PAGE, PUT_BACK, 0)
-    if not case.is_super_user:
-        operator.follow_manual(PAGE, PUT_BACK, 1)
+    operator.follow_manual(PAGE, PUT_BACK)
     assert operator.follow_manual(PAGE, "8. Start the mirrors").strip() == "restored"
 
 
