@@ -36,6 +36,18 @@ def test_the_procedures_work_on_nodes_without_brokers(hosts, new_wheel):
     assert "not all hosts are known" in cluster.ask("init cluster --rotate-ca issue", check=False)
 
 
+@pytest.mark.before_release
+def test_hosts_that_the_last_release_has_installed_are_upgraded_and_rolled_back(hosts, last_wheel, new_wheel):
+    cluster = Cluster(hosts, has_brokers=False)
+    with cluster.task("set up by the last release"):
+        tasks.set_up_by_apply(cluster, last_wheel)
+    tasks.use_apply(cluster, new_wheel)
+    for name, wheel in (("upgrade", new_wheel), ("roll back", last_wheel), ("upgrade again", new_wheel)):
+        with cluster.task(name):
+            tasks.install_release(cluster, wheel)
+    assert "restart" not in cluster.operator.apply()
+
+
 def whole_life(wheel_of_0_9, new_wheel):
     kafka = find_kafka(NEWEST)
     return (

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.support.releases import RELEASES
 from tests.tools.chart.control_plane import CHART, helm, need, released_chart
 from tests.tools.chart.objects import EVERYTHING, SECURE, objects_of, pods_of
 from tests.tools.chart.values import COMPANY
@@ -38,6 +39,14 @@ def notes(home: Path, values: Any) -> str:
 def test_without_the_new_values_the_objects_are_those_of_chart_0_3(tmp_path: Path, values: Any) -> None:
     with_new_defaults = {**values, "minReadySeconds": 60, "image": {"tag": __version__}}
     assert render(tmp_path, values) == render(tmp_path, with_new_defaults, released_chart("02bb32f6", tmp_path))
+
+
+def test_an_upgrade_from_the_last_release_removes_no_object_and_changes_no_immutable_field(tmp_path: Path) -> None:
+    old = render(tmp_path, EVERYTHING, released_chart(RELEASES[-1], tmp_path))
+    new = render(tmp_path, EVERYTHING)
+    assert old.keys() <= new.keys()
+    for field in ("selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"):
+        assert new["StatefulSet/yakt"]["spec"][field] == old["StatefulSet/yakt"]["spec"][field]
 
 
 def test_common_labels_are_on_every_object_and_pod_but_in_no_immutable_field(tmp_path: Path) -> None:
