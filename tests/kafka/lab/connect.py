@@ -34,7 +34,8 @@ def mirror_properties(source: str, target: str, topics: str) -> dict[str, str]:
         "sync.topic.acls.interval.seconds": "1",
         "offset.storage.partitions": "1",
         "status.storage.partitions": "1",
-        # Scanning all classes for plugins takes many seconds. Without the prefix, the worker does not get this key.
+        # Scanning all classes for plugins takes many seconds. MirrorMaker and its worker would each do that.
+        "plugin.discovery": "service_load",
         "target.plugin.discovery": "service_load",
         **{f"{prefix}replication.factor": "1" for prefix in (*replicated, *stores)},
     }
