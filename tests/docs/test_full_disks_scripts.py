@@ -30,7 +30,7 @@ def configs(node, topic):
 @pytest.mark.parametrize(
     ("topic", "own"),
     [
-        ("_schemas", {"segment.ms": HOUR_MS}),
+        ("_schemas", {}),
         ("app-windows-changelog", {"cleanup.policy": "delete,compact"}),
         ("app-words-repartition", {"retention.ms": "-1"}),
         ("schema-history", {"retention.ms": str(2**63 - 1), "retention.bytes": "-1"}),
@@ -68,3 +68,11 @@ def test_a_topic_never_lacks_a_config_or_an_acl_that_it_had(node, tmp_path, topi
 def test_without_the_saved_file_no_config_is_deleted(node, tmp_path):
     create(node, tmp_path, "unsaved", {"retention.ms": LONG_MS}).type(7)
     assert configs(node, "unsaved") == {"retention.ms": LONG_MS}
+
+
+def test_the_file_of_an_earlier_incident_never_shortens_an_archive(node, tmp_path):
+    way_out = create(node, tmp_path, "archive", {"retention.ms": LONG_MS, "remote.storage.enable": "true"})
+    way_out.type(4)
+    node.lines("CONFIG SET topic/archive retention.ms=-1")
+    way_out.type(7)
+    assert configs(node, "archive")["retention.ms"] == "-1"

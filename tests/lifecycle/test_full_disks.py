@@ -159,7 +159,7 @@ def put_back(cluster, case):
         operator.type(create_reserves.replace("DIRECTORIES", f"{NODE_DATA[host]} {BROKER_DATA[host]}"), host)
 
     operator.follow_manual(PAGE, PUT_BACK)
-    assert operator.follow_manual(PAGE, "8. Start the mirrors").strip() == "restored"
+    assert operator.follow_manual(PAGE, "8. Check the result, and start the mirrors").strip() == "restored"
 
 
 def settings_and_reserves(cluster):

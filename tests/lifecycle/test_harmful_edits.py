@@ -57,7 +57,10 @@ def check_slips_are_refused(cluster):
     cluster.ask("config delete broker/ log.retention.ms")
 
     cluster.hosts["b2"].sudo("sed -i s/log.retention.hours=720/log.retention.ms=168/ /etc/kafka/server.properties")
-    assert "b2: log.retention.ms: 168 ms instead of an unknown value" in apply_edit(cluster, wrong_unit, status=1)
+    only_for_b2 = wrong_unit.replace("b?", "b2")
+    assert "b2: log.retention.ms: 168 ms instead of 30 days" in apply_edit(cluster, only_for_b2, status=1)
+    cluster.hosts["b2"].sudo("systemctl stop kafka")
+    assert "b2: log.retention.ms: 168 ms instead of 30 days" in apply_edit(cluster, only_for_b2, status=1)
     cluster.hosts["b2"].sudo("sed -i s/log.retention.ms=168/log.retention.hours=720/ /etc/kafka/server.properties")
 
 

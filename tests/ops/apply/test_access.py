@@ -6,7 +6,7 @@ import shlex
 import attrs
 import pytest
 
-from tests.ops.apply.mocks import append, dry_run, install, refused, replace
+from tests.ops.apply.mocks import append, change, dry_run, install, refused, replace
 from yakt.client.replies import ReplyRow
 from yakt.ops.apply import cluster
 from yakt.ops.apply.ports import NotYetError
@@ -28,7 +28,7 @@ def is_silent(said):
 
 @pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize(
-    ("change", "words", "setting"),
+    ("edit", "words", "setting"),
     [
         (OF_NODES, "n1, n2, n3: the new node.toml locks out the brokers: User:all-brokers is no", "super_users"),
         (OF_BROKERS, "n1, b2, b3: the new server.properties locks out the other brokers", "super.users"),
@@ -42,12 +42,12 @@ def is_silent(said):
         (("admin;User", "admin,User", BROKERS), "locks out the other brokers", "super.users"),
         (("client.auth=required", "client.auth=none", BROKERS), "User:ANONYMOUS is no super user", "super.users"),
         (("\nssl.principal", "\n#ssl.principal", BROKERS), "User:CN=broker11 is no super user", "super.users"),
-        (("\nauthorizer", "\n#authorizer", BROKERS), "loses its authorizer", "authorizer.class.name"),
+        (("\nauthorizer", "\n#authorizer", BROKERS), "without its authorizer", "authorizer.class.name"),
         (("authorizer.class", "authoriser.class", "b3/server.properties"), "b3: the broker", "authorizer.class.name"),
     ],
 )
-def test_a_lockout_or_a_lost_authorizer_changes_no_server(hosts, nodes, change, words, setting):
-    replace(*change)
+def test_a_lockout_or_a_lost_authorizer_changes_no_server(hosts, nodes, edit, words, setting):
+    replace(*edit)
     assert words in refused()
     assert not hosts.prepare.called
     dry_run(f"--accept {setting}")
@@ -141,13 +141,21 @@ def test_an_administrator_with_only_the_permissions_of_a_run_gets_a_warning(node
 
 @pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize(
-    ("change", "words"),
+    ("edit", "words"),
     [
         (("required = true", "", NODES), "anyone who reaches the node may"),
         (("[access]", "[access]\nignore_acls = true", NODES), "every user who has logged in may do everything"),
         (("super.users", "allow.everyone.if.no.acl.found=true\nsuper.users"), "a resource that has no ACL"),
     ],
 )
-def test_a_setting_that_lets_more_clients_in_is_named(nodes, change, words):
-    replace(*change)
+def test_a_setting_that_lets_more_clients_in_is_named(nodes, edit, words):
+    replace(*edit)
     assert words in dry_run()
+
+
+def test_a_lockout_that_was_copied_to_all_hosts_by_hand_is_refused(goal, hosts, nodes):
+    replace(*OF_NODES)
+    install(hosts)
+    for node in goal.nodes:
+        change(hosts, node, is_stale=True, has_unread_settings=True)
+    assert "locks out the brokers" in refused()

@@ -125,13 +125,36 @@ def test_a_broker_on_a_new_host_is_compared_with_its_old_file_although_its_disk_
     assert "b5: log.retention.hours: 7 days instead of 365 days" in refused("--empty-disk b5")
 
 
-def test_a_slip_that_was_copied_to_a_host_by_hand_is_refused_while_the_broker_has_not_read_it(goal, hosts, nodes):
-    append("log.retention.ms=168")
+def test_a_slip_that_was_copied_to_the_hosts_by_hand_is_refused_while_no_broker_has_read_it(goal, hosts, nodes):
+    append("log.retention.ms=168", "b2/server.properties")
     install(hosts)
     change(hosts, goal.brokers[1], is_stale=True)  # as after an upgrade of Kafka
     assert "instead of" not in dry_run()
     change(hosts, goal.brokers[1], has_unread_settings=True)
+    assert "b2: log.retention.ms: 168 ms instead of 7 days" in refused()
+    for broker in goal.brokers:
+        change(hosts, broker, is_stale=True, has_unread_settings=True)
     assert "b2: log.retention.ms: 168 ms instead of an unknown value" in refused()
+
+
+def test_a_touched_file_with_the_short_retention_of_the_other_brokers_is_not_refused(goal, hosts, nodes):
+    append("log.retention.minutes=30")
+    install(hosts)
+    change(hosts, goal.brokers[1], is_stale=True, has_unread_settings=True)
+    assert "instead of" not in dry_run()
+
+
+@pytest.mark.slow
+def test_a_new_broker_is_compared_with_the_others(hosts, nodes):
+    replace("User:CN=admin;", "")  # No lockout that all brokers have already is held against the new one.
+    install(hosts)
+    init("--add-brokers b4")
+    *_, new = read_directory(CLUSTER.absolute()).goal.brokers
+    hosts.inspect.return_value[0][new] = Found(directories={"/var/lib/kafka/data/broker14": Directory()})
+    append("log.retention.ms=168", "b4/server.properties")
+    assert "b4: the new broker keeps less than another one, by log.retention.ms: 168 ms instead of 7 days" in dry_run()
+    edit("b4/server.properties", "\nauthorizer", "\n#authorizer")
+    assert "b4: the broker would run without its authorizer" in refused()
 
 
 def test_discarding_a_hosts_longer_retention_needs_more_than_overwrite(goal, hosts, edited):

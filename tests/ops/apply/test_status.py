@@ -12,7 +12,7 @@ from tests.support.init_directories import yakt
 from yakt.client.replies import ReplyRow
 from yakt.errors import ConfigError
 from yakt.ops.apply import cluster
-from yakt.ops.apply.facts import Registration, Service
+from yakt.ops.apply.facts import Process, Registration, Service
 from yakt.ops.apply.ports import NotYetError, StoppedError
 
 MATCH = "All hosts match the directory."
@@ -51,8 +51,8 @@ def test_a_voter_counts_only_if_the_leader_has_heard_from_it_lately(silence_ms, 
 
 
 @pytest.mark.slow_variants
-@pytest.mark.parametrize("options", ["", "--skip b3"])
-def test_a_broker_that_a_restart_of_the_nodes_has_ended_fails_the_run(goal, hosts, nodes, options):
+@pytest.mark.parametrize(("options", "had_quorum"), [("", True), ("--skip b3", True), ("", False)])
+def test_a_broker_that_a_restart_of_the_nodes_has_ended_fails_the_run(goal, hosts, nodes, options, had_quorum):
     """The new leader takes the broker for alive at first, and fences it when its session has ended."""
     well = nodes.quorum.return_value
     registrations = [Registration(1, False, has_reached_leader=False), Registration(1, True, has_reached_leader=False)]
@@ -60,15 +60,19 @@ def test_a_broker_that_a_restart_of_the_nodes_has_ended_fails_the_run(goal, host
 
     def switch(servers):
         if servers:
-            change(hosts, goal.nodes[1], is_stale=False)
+            change(hosts, goal.nodes[1], is_stale=False, process=Process.RUNNING)
+            nodes.quorum.side_effect = None
             nodes.quorum.return_value = refusing
 
     def pause(_):
         nodes.quorum.return_value = fenced
 
     change(hosts, goal.nodes[1], is_stale=True)
+    if not had_quorum:
+        change(hosts, goal.nodes[1], process=Process.STOPPED)
+        nodes.quorum.side_effect = NotYetError("no leader")
     hosts.switch.side_effect = switch
     hosts.journal.return_value = ""
     with patch("yakt.ops.apply.progress.time", SimpleNamespace(monotonic=time.monotonic, sleep=pause)):
         said = yakt(f"apply cluster --yes {options}", status=5)
-    assert "b3: broker 13: it served before this run, but no longer does" in said
+    assert "b3: broker 13: it has served, but no longer does" in said

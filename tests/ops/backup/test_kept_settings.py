@@ -324,13 +324,21 @@ def test_the_access_that_comes_back_is_listed():
         *(user("leaked", b"other"), user("same")),
         *(token("shortened", 1), token("renewed", 60)),
     )
-    assert [line.partition(": ")[2] for line in report(backup, newer)[1:-1]] == [
+    *lines, _, later_grants = report(backup, newer)[1:]
+    assert later_grants.endswith("are removed: ALLOW READ on the prefix topic/t for User:later")
+    assert [line.partition(": ")[2] for line in lines] == [
         r"ALLOW READ on the prefix topic/t for User:left\u001b",
         "DENY READ on the prefix topic/t for User:banned",
         "left (SCRAM-SHA-512)",
         "leaked (SCRAM-SHA-512)",
         "revoked of User:o, shortened of User:o",
     ]
+
+
+def test_a_restore_that_undoes_the_brokers_move_to_acls_says_that_they_would_exit():
+    grant = (acls.LITERAL, "User:all-brokers", "*", acls.OPERATIONS["CLUSTER_ACTION"], acls.ALLOW)
+    newer = state({}, r.AccessControlEntryRecord(Uuid(b"a" * 16), acls.CLUSTER_TYPE, acls.CLUSTER_NAME, *grant))
+    assert "log in as User:all-brokers, make that a super user" in report(state({}), newer)[-1]
 
 
 @pytest.fixture(params=["--config", "--kafka"])

@@ -108,7 +108,8 @@ def _judge(
     new_listener = listener_of(plan.goal.servers[server])
     if new_listener is None:
         return
-    old_listener = listener_of(plan.facts.found[server].setup)
+    former = plan.former_setup(server)
+    old_listener = None if former is None else listener_of(former)
     new_login = login_of(Setup() if client is None else plan.goal.servers[client])
     old_login = new_login
     if client is not None and client in plan.switches and plan.facts.found[client].is_running:
@@ -194,14 +195,17 @@ def _lockout(need: _Need, server: Server, attempt: _Attempt, *, is_refused: bool
 
 
 def _opened_broker(plan: Plan, broker: Server) -> Iterator[Harm]:
-    former = plan.former_properties(broker) if broker in plan.switches else None
+    if broker not in plan.switches:
+        return
     wanted = plan.goal.servers[broker].properties
-    if former is None or not former.get(AUTHORIZER):
+    setups = filter(None, (plan.own_setup(broker), plan.former_setup(broker)))
+    former = next((setup.properties for setup in setups if setup.properties.get(AUTHORIZER)), None)
+    if former is None:
         return
     if not wanted.get(AUTHORIZER):
         yield Harm(
             broker,
-            "the broker loses its authorizer, so every client may read, write and delete all records",
+            "the broker would run without its authorizer, so every client may read and write its partitions",
             Slip(f"Put the line with {AUTHORIZER} back", (AUTHORIZER,)),
         )
     elif listeners.allows_everyone(wanted) and not listeners.allows_everyone(former):

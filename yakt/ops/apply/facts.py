@@ -54,7 +54,7 @@ class Found:
     is_stale: bool = False
     """Whether the process is older than its files or its software."""
     has_unread_settings: bool = False
-    """Whether the process is older than its settings, which therefore may not be the ones that it runs with."""
+    """Whether the settings have changed since the last start, so that they are not those with which it has run."""
     has_machine_record: bool = False
     has_stray_process: bool = False
     """Whether the server runs outside its service."""

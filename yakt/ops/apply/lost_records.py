@@ -38,6 +38,8 @@ def harms(plan: Plan) -> Iterator[Harm]:
             yield from _of_node(plan, server)
         elif _has_records(plan, server):
             yield from _of_broker(plan, server)
+        elif plan.own_setup(server) is None and plan.former_setup(server) is not None:
+            yield from _of_new_broker(plan, server)
 
 
 def overridden_files(plan: Plan) -> Iterator[Harm]:
@@ -60,33 +62,46 @@ def _has_records(plan: Plan, broker: Server) -> bool:
 
 
 def _of_broker(plan: Plan, broker: Server) -> Iterator[Harm]:
-    former = plan.former_properties(broker)
     wanted = plan.goal.servers[broker].properties
-    for loss in _losses(plan, broker, _stored(plan, broker)):
+    for loss, former in _losses(plan, broker, _stored(plan, broker)):
         scope = "In topics without their own value" if loss.key in retention.TOPIC_KEYS else "From then on"
         text = f"{_name_of(loss, wanted, former)}: {loss.change}. {scope}, {loss.effect}"
         if plan.facts.stored is None and loss.key in retention.TOPIC_KEYS:
             text += ", unless a stored default overrides the file"
 
-        reason = _why_slip(loss, former or {}, wanted)
+        reason = _why_slip(loss, former, wanted)
         names = (_name_of(loss, wanted, former), *PROPERTIES_OF[loss.key])
         yield Harm(broker, text, None if reason is None else Slip(reason, names))
 
 
-def _losses(plan: Plan, broker: Server, stored: Values) -> list[Loss]:
-    former = plan.former_properties(broker)
+def _of_new_broker(plan: Plan, broker: Server) -> Iterator[Harm]:
+    """A new broker has nothing to lose yet, but no later run would see its file as a change."""
+    wanted = plan.goal.servers[broker].properties
+    for loss, _ in _losses(plan, broker, _stored(plan, broker)):
+        yield Harm(
+            broker,
+            f"the new broker keeps less than another one, by {_name_of(loss, wanted)}: {loss.change}. Correct that "
+            "before it gets partitions",
+        )
+
+
+def _losses(plan: Plan, broker: Server, stored: Values) -> list[tuple[Loss, Mapping[str, str]]]:
+    """Each loss, with the properties of the file that has kept more. They are empty if that file is unknown."""
     wanted = plan.goal.servers[broker].properties
     after = {**retention.values_in_file(wanted), **stored}
+    former = plan.former_setup(broker)
 
-    found: dict[str, Loss] = {}
-    if former is None or plan.facts.found[broker].has_unread_settings:
+    found: dict[str, tuple[Loss, Mapping[str, str]]] = {}
+    if former is None:
         # No file says by which values the records were kept. Kafka's default for the age is worth a line too.
         for loss in retention.losses_of_defaults(stored, after):
             if loss.key == "retention.ms" or _deciding_property(loss.key, wanted) is not None:
-                found[loss.key] = loss
-    if former is not None:
-        before = {**retention.values_in_file(former), **stored}
-        found |= {loss.key: loss for loss in retention.losses_of_defaults(before, after)}
+                found[loss.key] = (loss, {})
+
+    # The broker may have been restarted with its own file, however that has got there.
+    for setup in filter(None, (former, plan.own_setup(broker))):
+        before = {**retention.values_in_file(setup.properties), **stored}
+        found |= {loss.key: (loss, setup.properties) for loss in retention.losses_of_defaults(before, after)}
     return list(found.values())
 
 
@@ -133,7 +148,7 @@ def _hidden_losses(plan: Plan, broker: Server) -> Iterator[Harm]:
     """A starting broker schedules its first deletion before it has applied the stored defaults."""
     wanted = plan.goal.servers[broker].properties
     stored = _stored(plan, broker)
-    for loss in _losses(plan, broker, {}):
+    for loss, _ in _losses(plan, broker, {}):
         if loss.key in stored and loss.is_certain:
             yield Harm(
                 broker,

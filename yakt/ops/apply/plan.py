@@ -83,20 +83,24 @@ class Plan:
     def has_work(self) -> bool:
         return bool(self.switches or self.new_voters or self.old_voter_ids or self.retirements)
 
-    def former_properties(self, broker: Server) -> Mapping[str, str] | None:
-        """The settings with which a broker has run; None if it is new, or if no host has them.
+    def own_setup(self, server: Server) -> Setup | None:
+        """The files on the server's host, if they are its own."""
+        installed = self.facts.found[server].setup
+        return installed if installed.id == server.id else None
 
-        On a host that lacks them, those on the broker's earlier host count, and otherwise those of another broker.
+    def former_setup(self, server: Server) -> Setup | None:
+        """The files that best tell how the server has run, or would if it is new. None if no host has such files.
+
+        Those are its own, unless its host lacks them or has got them by hand since its start. Then those on its earlier
+        host count, and otherwise those of another server with its role.
         """
-        installed = {
-            server: found.setup.properties
-            for server, found in self.facts.found.items()
-            if server.role == BROKER and found.setup.id == server.id
-        }
-        if broker in installed or broker.id not in self.ids_with_data:
-            return installed.get(broker)
-        nearest_first = sorted(installed, key=lambda other: (other.id != broker.id, other.id))
-        return installed[nearest_first[0]] if nearest_first else None
+        reliable = [
+            other
+            for other, found in self.facts.found.items()
+            if other.role == server.role and self.own_setup(other) is not None and not found.has_unread_settings
+        ]
+        nearest = min(reliable, key=lambda other: (other != server, other.id != server.id, other.id), default=None)
+        return None if nearest is None else self.own_setup(nearest)
 
 
 def make_plan(goal: Goal, facts: Facts, ledger: Ledger) -> Plan:

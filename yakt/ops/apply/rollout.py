@@ -96,7 +96,7 @@ class Rollout:
             plan = self._refreshed(plan)
             phase(plan)
 
-        if first_quorum is not None and self.has_changed_servers:
+        if self.has_changed_servers:
             self._require_former_brokers(plan, first_quorum)
         plan = self._refreshed(plan)
         for server in (*plan.switches, *plan.new_voters):
@@ -310,10 +310,16 @@ class Rollout:
         self._progress.wait("it to serve", attempt, broker)
         self._is_plan_outdated = True
 
-    def _require_former_brokers(self, plan: Plan, first_quorum: Quorum) -> None:
-        """Each broker that served before the run must serve after it, even if the run has not touched that broker."""
+    def _require_former_brokers(self, plan: Plan, first_quorum: Quorum | None) -> None:
+        """Each broker that served before the run must serve after it, even if the run has not touched that broker.
+
+        Without a quorum, nobody could tell which had served, so this goes for all that the run takes care of.
+        """
         listed = {broker.id: broker for broker in self._goal.brokers}
-        served_ids = [broker_id for broker_id in first_quorum.brokers if first_quorum.is_serving(broker_id)]
+        if first_quorum is None:
+            served_ids = [broker.id for broker in plan.brokers]
+        else:
+            served_ids = [broker_id for broker_id in first_quorum.brokers if first_quorum.is_serving(broker_id)]
 
         def attempt() -> None:
             quorum = self._cluster.quorum()
@@ -322,9 +328,7 @@ class Rollout:
                 name = broker or f"broker {broker_id}"
                 if not quorum.is_serving(broker_id):
                     has_journal = broker in plan.brokers
-                    raise StoppedError(
-                        f"{name}: it served before this run, but no longer does", broker if has_journal else None
-                    )
+                    raise StoppedError(f"{name}: it has served, but no longer does", broker if has_journal else None)
 
                 # A broker that the directory lacks may have been registered by hand, and then it never fetches.
                 if broker is not None and not quorum.brokers[broker_id].has_reached_leader:

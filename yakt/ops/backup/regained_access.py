@@ -1,4 +1,4 @@
-"""Finds the access that was taken away after a backup, and that a restore of the backup gives back. Pure."""
+"""Finds the access that was taken away after a backup, and that a restore gives back, and the reverse. Pure."""
 
 from collections.abc import Iterator
 
@@ -9,6 +9,8 @@ from yakt.metadata import acls
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 
+_VITAL_OPERATIONS = (acls.ALL, acls.OPERATIONS["CLUSTER_ACTION"], acls.OPERATIONS["ALTER"])
+
 
 @attrs.frozen
 class RegainedAccess:
@@ -17,6 +19,10 @@ class RegainedAccess:
     deleted_acls: list[str]
     later_denials: list[str]
     """The DENY ACLs that only the newer metadata has."""
+    later_grants: list[str]
+    """The ALLOW ACLs that only the newer metadata has."""
+    later_cluster_users: list[str]
+    """The principals whom one of these lets act as a broker or as an administrator."""
     deleted_users: list[str]
     former_passwords: list[str]
     """The SCRAM credentials that were replaced."""
@@ -26,7 +32,10 @@ class RegainedAccess:
 
 def regained_access(backup: MetadataImage, newer: MetadataImage) -> RegainedAccess:
     """Compare the ACLs, SCRAM credentials and delegation tokens of a backup with those of a later state."""
-    denials = (acl for acl in _acls_only_in(newer, backup) if acl.permission_type != acls.ALLOW)
+    later = list(_acls_only_in(newer, backup))
+    denials = [acl for acl in later if acl.permission_type != acls.ALLOW]
+    grants = [acl for acl in later if acl.permission_type == acls.ALLOW]
+    vital = (acl for acl in grants if acl.resource_type == acls.CLUSTER_TYPE and acl.operation in _VITAL_OPERATIONS)
 
     deleted_users = []
     former_passwords = []
@@ -41,6 +50,8 @@ def regained_access(backup: MetadataImage, newer: MetadataImage) -> RegainedAcce
     return RegainedAccess(
         deleted_acls=sorted(map(_describe, _acls_only_in(backup, newer))),
         later_denials=sorted(map(_describe, denials)),
+        later_grants=sorted(map(_describe, grants)),
+        later_cluster_users=sorted({acl.principal for acl in vital}),
         deleted_users=sorted(deleted_users),
         former_passwords=sorted(former_passwords),
         revoked_tokens=sorted(_revoked_tokens(backup, newer)),

@@ -233,6 +233,17 @@ def _describe_access(access: RegainedAccess) -> Iterator[str]:
     if any(kinds.values()):
         yield "If one of these changes was made to lock somebody out, repeat it as soon as the cluster serves."
 
+    if access.later_grants:
+        yield printable(
+            f"ALLOW ACLs that were added since the backup, and that are removed: {_listed(access.later_grants)}"
+        )
+    if access.later_cluster_users:
+        yield printable(
+            f"If the brokers or the administrator log in as {_listed(access.later_cluster_users)}, make that a super "
+            "user of the controllers and the brokers before they start, and then add the ACLs again. Otherwise the "
+            "brokers exit, or nobody can add an ACL."
+        )
+
 
 def _listed(names: Sequence[str], shown: int = NAMES_SHOWN) -> str:
     more = f", and {len(names) - shown} more" if len(names) > shown else ""

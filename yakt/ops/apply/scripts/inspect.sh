@@ -18,10 +18,8 @@ inspect_server() {
     fact service "$(service_state)"
     for path in $FILES; do file_fact "$path" "$path"; done
 
-    if [ "$process" = running ] && is_stale; then
-        fact stale
-        if has_unread_settings; then fact unread; fi
-    fi
+    if [ "$process" = running ] && is_stale; then fact stale; fi
+    if [ -e "$SETTINGS" ] && has_unread_settings; then fact unread; fi
     if has_stray_process; then fact stray; fi
     "inspect_$ROLE"
 }
@@ -72,11 +70,15 @@ is_stale() {
     fi
 }
 
+# Whether the settings have changed since the last start that is known. Only a switch records their contents.
 has_unread_settings() {
-    if has_stamp; then
-        ! grep -qxF -e "$(file_stamps "$SETTINGS" 2> /dev/null)" "$STAMP"
+    if [ -e "$STAMP.settings" ] && { has_stamp || [ "$process" != running ]; }; then
+        [ "$(sha256sum < "$SETTINGS")" != "$(cat "$STAMP.settings")" ]
+    elif has_stamp; then
+        ! grep -qxF -e "$(file_stamps "$SETTINGS")" "$STAMP"
     else
-        [ -n "$(find -L "$SETTINGS" -maxdepth 0 -newerct "$(start_time)" 2> /dev/null)" ]
+        [ -n "$(property ExecMainStartTimestamp)" ] &&
+            [ -n "$(find -L "$SETTINGS" -maxdepth 0 -newerct "$(start_time)" 2> /dev/null)" ]
     fi
 }
 

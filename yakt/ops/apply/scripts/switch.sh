@@ -69,10 +69,15 @@ move_into_place() {
     done
 }
 
+write_stamps() {
+    start_stamp > "$STAMP"
+    sha256sum < "$SETTINGS" > "$STAMP.settings"
+}
+
 reload_node() {
     if is_stale; then fail "the node's files have changed during this run"; fi
     move_into_place $CHANGED_FILES
-    start_stamp > "$STAMP"
+    write_stamps
     systemctl kill --kill-who=main -s HUP "$UNIT.service"
 }
 
@@ -93,7 +98,7 @@ restart_server() {
     systemctl daemon-reload
     systemctl reset-failed "$UNIT.service" 2> /dev/null || true
     systemctl start "$UNIT.service"
-    start_stamp > "$STAMP"
+    write_stamps
 }
 
 format_directories() {
