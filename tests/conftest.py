@@ -22,7 +22,7 @@ from tests.support.forks import SERVERS
 from yakt.errors import ConfigError
 from yakt.lab.dev import processes
 from yakt.lab.dev.releases import find_release
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 # What the user has exported for a real cluster must not reach the commands that tests run.
 for name in ("SERVER", "USER", "PASSWORD", "CA", "CERT", "KEY", "RAW", "NODE_ID"):

@@ -38,6 +38,8 @@ PARTS = {
     "degraded": ("tests/bench/",),
     "migrations": (
         "tests/ops/migration/",
+        "tests/ops/directory/",
+        "tests/ops/init/",
         "tests/ops/setup/",
         *_real("check follow formatted from_kafka kraft_version migration moves same_answers shared_directory voters"),
     ),

@@ -44,7 +44,7 @@ from yakt.net.credentials import Credentials
 from yakt.node.interface import Traffic
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.service import NodeService
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 from yakt.raft import events
 
 ANYBODY, KNOWN = "", "known"

@@ -16,7 +16,7 @@ from tests.kafka.lab.tools import running_tools
 from tests.support.releases import run_release
 from tests.support.sockets import free_ports
 from yakt.lab.dev.releases import find_release
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 CLUSTER_ID = "eWFrdC1kZW1vLWNsdXN0ZQ"
 NODES = (1, 2, 3)

@@ -13,8 +13,8 @@ from tests.bench.quorums import KAFKA, NODES, Quorum, kafka_quorum, new_certific
 from tests.support.releases import SOURCES, run_release
 from tests.support.sockets import free_ports
 from yakt.metadata import recommended
-from yakt.ops.setup.init.broker_files import properties_in
-from yakt.ops.setup.init.layout import NODE_PORTS
+from yakt.ops.directory.broker_files import properties_in
+from yakt.ops.directory.layout import NODE_PORTS
 
 HOSTS = [f"127.0.0.{node}" for node in NODES]
 RELEASE = "--release-version", KAFKA.rpartition(".")[0]

@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.faults.schedule import BROKERS, CONTROLLERS
 from tests.kafka.real.secure_cluster import CLIENT_WITH_PASSWORD, PASSWORDS, filled_in, secure_broker
 from yakt.lab.dev.brokers import BrokerProcess
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 _MECHANISM = "SCRAM-SHA-512"
 _USERS = ("admin", "broker")

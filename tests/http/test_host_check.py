@@ -13,7 +13,7 @@ from yakt.http.host_check import refuse_foreign
 from yakt.lab.dev.configs import dev_configs
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 from yakt.server.http_listener import HostNames, host_names
 
 NAMES = frozenset({"node1.lan", "box"})

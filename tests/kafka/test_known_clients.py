@@ -29,7 +29,7 @@ from yakt.metadata.answers import Answer
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream
 from yakt.node.interface import Traffic
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")  # in kafka-python
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from yakt.net.credentials import Credentials, CredentialsError
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from yakt.ids import NodeId
 from yakt.net.certificates import name_problem
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 from yakt.peer.connection import send_hello
 from yakt.peer.dial import dial_tcp
 from yakt.peer.messages import Identity

@@ -37,7 +37,7 @@ from yakt.client import open_client
 from yakt.config.settings import TlsConfig
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.processes import ProcessError
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 from yakt.storage import format as fmt
 
 pytestmark = [pytest.mark.slow, pytest.mark.processes]

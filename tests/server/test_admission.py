@@ -14,7 +14,7 @@ from tests.server.tls_nodes import HOST, with_tls
 from yakt import budget
 from yakt.client import open_client
 from yakt.lab.dev.configs import dev_configs, for_brokers
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 from yakt.server import node
 
 

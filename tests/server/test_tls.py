@@ -18,7 +18,7 @@ from yakt.config.settings import Config, TlsUse
 from yakt.errors import NotReachedError
 from yakt.lab.dev.cluster import Cluster, NodeProcess, open_cluster
 from yakt.lab.dev.configs import dev_configs, format_config
-from yakt.ops.setup.certs import make_authority, make_certificates, renew_certificates
+from yakt.ops.certs import make_authority, make_certificates, renew_certificates
 
 pytestmark = pytest.mark.processes
 

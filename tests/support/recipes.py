@@ -5,7 +5,7 @@ from pathlib import Path
 
 from yakt.config.file import parse_tables
 from yakt.metadata import recommended
-from yakt.ops.setup.init.formats import toml_table
+from yakt.ops.directory.formats import toml_table
 
 DOCS = Path(__file__).parents[2] / "docs"
 

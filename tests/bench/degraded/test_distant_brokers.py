@@ -18,7 +18,7 @@ from yakt.config.settings import Listener, TlsConfig
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.releases import find_release
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 RELEASES = {11: NEWEST, 12: OLDEST, 13: NEWEST}

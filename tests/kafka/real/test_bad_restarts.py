@@ -16,7 +16,7 @@ from tests.support.cluster import steady
 from tests.support.polling import eventually
 from yakt.lab.dev import processes
 from yakt.lab.dev.configs import dev_configs, for_brokers
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 BROKERS = (11, 12, 13)

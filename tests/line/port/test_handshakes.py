@@ -39,7 +39,7 @@ async def test_who_types_without_tls_is_told_so(certs: Path) -> None:
 async def test_a_foreign_certificate_is_refused_with_its_reason(
     certs: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    from yakt.ops.setup.certs import make_authority, make_certificates
+    from yakt.ops.certs import make_authority, make_certificates
 
     other = tmp_path_factory.mktemp("other")
     make_authority(other)

@@ -6,7 +6,7 @@ import yaml
 
 from tests.machines.kubernetes.images import REGISTRY
 from tests.support import manual
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 PAGE = "kubernetes.md"
 _NODES = 3

@@ -9,7 +9,7 @@ import pytest
 from tests.machines.guest import wait_for
 from tests.machines.kubernetes.broker import running_broker
 from tests.machines.kubernetes.release import documented
-from yakt.ops.setup.certs import renew_certificates
+from yakt.ops.certs import renew_certificates
 
 pytestmark = [pytest.mark.before_release, pytest.mark.external, pytest.mark.processes]
 

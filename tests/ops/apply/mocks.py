@@ -10,8 +10,8 @@ from yakt.ops.apply import command
 from yakt.ops.apply.directory import read_directory
 from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, StoredDefaults, Voter
 from yakt.ops.apply.goal import Release
-from yakt.ops.setup.init import ledger
-from yakt.ops.setup.init.installation import BROKER
+from yakt.ops.directory import ledger
+from yakt.ops.directory.installation import BROKER
 
 
 def matching(goal, server):

@@ -16,8 +16,8 @@ from yakt.ops.apply.plan import Action
 from yakt.ops.apply.ports import NotYetError, StoppedError
 from yakt.ops.apply.refusals import refusals
 from yakt.ops.apply.rollout import Rollout
-from yakt.ops.setup.init.installation import BROKER, NODE
-from yakt.ops.setup.init.ledger import Ledger
+from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.ledger import Ledger
 
 CLUSTER_ID = "the-cluster"
 POLLS_MAX = 6

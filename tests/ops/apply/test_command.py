@@ -9,10 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.init_directories import CLUSTER, edit, expire, files, init, yakt
-from yakt.ops import apply
+from yakt.ops import apply, certs
 from yakt.ops.apply.ssh import RootShell, ShellError
 from yakt.ops.apply.wheels import read_wheels
-from yakt.ops.setup import certs
 
 pytestmark = pytest.mark.processes
 

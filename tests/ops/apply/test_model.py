@@ -6,8 +6,8 @@ from itertools import count
 import pytest
 
 from tests.ops.apply.model import Copy, World, interrupt
-from yakt.ops.setup.init.installation import BROKER, NODE
-from yakt.ops.setup.init.ledger import Ledger
+from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.ledger import Ledger
 
 
 def edit(role):

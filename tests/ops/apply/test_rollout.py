@@ -7,8 +7,8 @@ from tests.ops.apply import model
 from tests.ops.apply.model import Copy, World, interrupt
 from yakt.ops.apply.facts import Registration, Service
 from yakt.ops.apply.ports import StoppedError
-from yakt.ops.setup.init.installation import BROKER, NODE
-from yakt.ops.setup.init.ledger import Ledger
+from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.ledger import Ledger
 
 HOSTS = ["n1", "n2", "n3", "b2", "b3"]
 ROLL = ["restart 11", "restart 12", "restart 13"]

@@ -12,7 +12,7 @@ from tests.ops.apply.model import Copy
 from yakt.ops.apply import script_input
 from yakt.ops.apply.plan import Action, Switch
 from yakt.ops.apply.wheels import read_wheels
-from yakt.ops.setup.init.installation import BROKER
+from yakt.ops.directory.installation import BROKER
 
 pytestmark = pytest.mark.processes
 

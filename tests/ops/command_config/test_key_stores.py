@@ -6,8 +6,8 @@ import pytest
 import trio
 import trio.testing
 
+from yakt.ops.certs import make_authority, make_certificates
 from yakt.ops.command_config.client_settings import load_client_settings
-from yakt.ops.setup.certs import make_authority, make_certificates
 
 
 @pytest.mark.parametrize(("inline", "named"), [("key", "certificate"), ("certificate", "key")])

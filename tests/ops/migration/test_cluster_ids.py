@@ -17,7 +17,7 @@ from yakt.net.certificates import name_problem, node_uri
 from yakt.net.node_certificate import Files
 from yakt.ops.backup.backup_file import read_backup
 from yakt.ops.backup.for_kafka import cluster_id_option
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 from yakt.server.machine_record import MachineRecord
 from yakt.storage.format import MetaProperties, format_meta_properties
 

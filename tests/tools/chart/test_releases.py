@@ -14,7 +14,7 @@ from tests.tools.chart.control_plane import CHART, ControlPlane, helm, released_
 from tests.tools.chart.placement import Site, running_scheduler
 from tests.tools.chart.pods import Kubelet, Pod, running_kubelet
 from tests.tools.chart.values import COMPANY
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.slow]
 

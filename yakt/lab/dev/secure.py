@@ -15,7 +15,7 @@ from yakt.client.trio_client import open_client
 from yakt.config.settings import AccessConfig, Config, TlsConfig
 from yakt.kafka.client import SaslUser
 from yakt.lab.broker.authorizer import CLASS_NAME, STANDARD_AUTHORIZER, SUPER_USERS
-from yakt.ops.setup.certs import make_authority, make_certificates
+from yakt.ops.certs import make_authority, make_certificates
 
 ADMIN = "admin"
 """May do everything. `yakt dev` itself uses this certificate."""

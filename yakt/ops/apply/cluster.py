@@ -23,10 +23,10 @@ from yakt.ops.apply.directory import ClusterDirectory, node_config
 from yakt.ops.apply.facts import Quorum, Registration, StoredDefaults, Voter
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.ports import NotYetError, StoppedError
+from yakt.ops.directory import broker_files, logins, pem
+from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.layout import NODE_PORTS
 from yakt.ops.follow.quorum_rows import SILENT_MS
-from yakt.ops.setup.init import broker_files, logins, pem
-from yakt.ops.setup.init.installation import BROKER, NODE
-from yakt.ops.setup.init.layout import NODE_PORTS
 from yakt.queries.check.health import DANGERS
 from yakt.wire.frame import encode_frame
 

@@ -29,9 +29,10 @@ from yakt.ops.apply.roller import YaktRoll, broker_options, parse_roll_options
 from yakt.ops.apply.rollout import Rollout
 from yakt.ops.apply.wheels import Wheels, read_wheels
 from yakt.ops.brokers import read_command
+from yakt.ops.directory import ledger
+from yakt.ops.directory.logins import CA_FILE
+from yakt.ops.init import journal
 from yakt.ops.roll.command import parse_seconds
-from yakt.ops.setup.init import journal, ledger
-from yakt.ops.setup.init.logins import CA_FILE
 
 _HOST_OPTIONS = {
     "--skip": "do not contact these hosts; all checks between restarts remain",

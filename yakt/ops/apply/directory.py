@@ -13,14 +13,15 @@ from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.apply.keys import key_problems
 from yakt.ops.apply.ports import StoppedError
 from yakt.ops.apply.setups import first_certificate, setup_of
-from yakt.ops.setup.init import broker_files, journal, ledger, logins, pem
-from yakt.ops.setup.init.contents import BROKER_LOGIN, Files
-from yakt.ops.setup.init.formats import decoded
-from yakt.ops.setup.init.installation import BROKER, NODE
-from yakt.ops.setup.init.key_copies import digest
-from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, Layout
-from yakt.ops.setup.init.running import read_layout
-from yakt.ops.setup.init.tasks import Task
+from yakt.ops.directory import broker_files, ledger, logins, pem
+from yakt.ops.directory.formats import decoded
+from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.layout import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, Layout
+from yakt.ops.directory.templates import BROKER_LOGIN, Files
+from yakt.ops.init import journal
+from yakt.ops.init.keys.key_copies import digest
+from yakt.ops.init.running import read_layout
+from yakt.ops.init.tasks import Task
 
 _ADMIN = Path(ADMIN_DIRECTORY)
 _DEPARTURE = re.compile(r"(removed-node|moved-broker)([0-9]{1,10})")

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 from yakt.ops.apply.facts import Facts, Found
 from yakt.ops.apply.goal import Goal, Server, Setup
-from yakt.ops.setup.init.installation import BROKER, NODE
-from yakt.ops.setup.init.ledger import Ledger
+from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.ledger import Ledger
 
 
 def ids_with_data(facts: Facts, ledger: Ledger) -> frozenset[int]:

@@ -6,7 +6,7 @@ from pathlib import Path
 import attrs
 
 from yakt.config.settings import Config
-from yakt.ops.setup.init.installation import BROKER, NODE, Role
+from yakt.ops.directory.installation import BROKER, NODE, Role
 
 
 @attrs.frozen(cache_hash=True)

@@ -20,8 +20,8 @@ from yakt.ops.apply.ports import StoppedError
 from yakt.ops.apply.setups import setup_of
 from yakt.ops.apply.ssh import FACT, SSH, RootShell, ShellError
 from yakt.ops.apply.wheels import Wheels
-from yakt.ops.setup.init import broker_files, reserve
-from yakt.ops.setup.init.installation import Role
+from yakt.ops.directory import broker_files, reserve
+from yakt.ops.directory.installation import Role
 
 PARALLEL_MAX = 64
 ANSWER_S = 120.0

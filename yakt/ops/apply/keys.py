@@ -5,13 +5,13 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from yakt.ops import certs
 from yakt.ops.apply.goal import Server, Setup
-from yakt.ops.setup import certs
-from yakt.ops.setup.init import broker_files, pem
-from yakt.ops.setup.init.contents import Files
-from yakt.ops.setup.init.installation import BROKER
-from yakt.ops.setup.init.layout import ADMIN_DIRECTORY
-from yakt.ops.setup.init.logins import CA_FILE, OLD_CA
+from yakt.ops.directory import broker_files, pem
+from yakt.ops.directory.installation import BROKER
+from yakt.ops.directory.layout import ADMIN_DIRECTORY
+from yakt.ops.directory.logins import CA_FILE, OLD_CA
+from yakt.ops.directory.templates import Files
 
 _EXPIRED = 10
 """OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED."""

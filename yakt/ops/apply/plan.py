@@ -11,9 +11,9 @@ import tomli
 from yakt.ops.apply import disks
 from yakt.ops.apply.facts import Facts, Found, Process, Service
 from yakt.ops.apply.goal import Goal, Server, Setup
-from yakt.ops.setup.init.formats import decoded
-from yakt.ops.setup.init.installation import BROKER, NEED_NO_RESTART, NODE
-from yakt.ops.setup.init.ledger import Ledger
+from yakt.ops.directory.formats import decoded
+from yakt.ops.directory.installation import BROKER, NEED_NO_RESTART, NODE
+from yakt.ops.directory.ledger import Ledger
 
 
 class Action(StrEnum):

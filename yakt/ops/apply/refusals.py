@@ -8,8 +8,8 @@ from yakt.ops.apply.goal import Authority, Goal, Server
 from yakt.ops.apply.harm import refused_slips
 from yakt.ops.apply.plan import Plan
 from yakt.ops.apply.report import describe_file
-from yakt.ops.setup.init.installation import NODE
-from yakt.ops.setup.init.ledger import Ledger
+from yakt.ops.directory.installation import NODE
+from yakt.ops.directory.ledger import Ledger
 
 
 def refusals(plan: Plan, ledger: Ledger) -> list[str]:

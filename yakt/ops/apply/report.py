@@ -8,9 +8,9 @@ from yakt.ops.apply import access, lost_records
 from yakt.ops.apply.goal import Setup
 from yakt.ops.apply.harm import harm_lines
 from yakt.ops.apply.plan import Action, Plan, Switch
-from yakt.ops.setup.init import merging
-from yakt.ops.setup.init.installation import BROKER, NODE
-from yakt.ops.setup.init.layout import Rotation
+from yakt.ops.directory import merging
+from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.layout import Rotation
 
 _SETTING = re.compile(r"[a-z][a-z0-9_-]*(\.[A-Za-z0-9_-]+)+|listeners")
 """A line of a key or a password that has lost its backslash is read as a name, too."""

@@ -13,13 +13,13 @@ from yakt.ops.apply.directory import ClusterDirectory
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.ports import StoppedError
+from yakt.ops.directory import broker_files, merging
+from yakt.ops.directory.installation import BROKER
+from yakt.ops.directory.layout import ADMIN_DIRECTORY, BROKER_PORT
+from yakt.ops.directory.logins import CA_FILE
+from yakt.ops.init.keys.key_copies import digest
 from yakt.ops.roll import command as roll_command
 from yakt.ops.roll.roll_file import RollFileError, State, open_roll_file
-from yakt.ops.setup.init import broker_files, merging
-from yakt.ops.setup.init.installation import BROKER
-from yakt.ops.setup.init.key_copies import digest
-from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, BROKER_PORT
-from yakt.ops.setup.init.logins import CA_FILE
 
 
 def parse_roll_options(words: Sequence[str], file: Path = Path("FILE")) -> argparse.Namespace:

@@ -22,8 +22,8 @@ from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Action, Plan, Switch, make_plan
 from yakt.ops.apply.ports import Cluster, Hosts, NotYetError, Progress, Roller, StoppedError
 from yakt.ops.apply.refusals import refusals
-from yakt.ops.setup.init.installation import NODE
-from yakt.ops.setup.init.ledger import Ledger
+from yakt.ops.directory.installation import NODE
+from yakt.ops.directory.ledger import Ledger
 
 _VOTERS_WITH_A_SPARE = 3
 

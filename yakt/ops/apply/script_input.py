@@ -10,9 +10,9 @@ from pathlib import Path
 
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Switch
-from yakt.ops.setup.init import broker_files, installation
-from yakt.ops.setup.init.formats import decoded
-from yakt.ops.setup.init.installation import BROKER, NODE
+from yakt.ops.directory import broker_files, installation
+from yakt.ops.directory.formats import decoded
+from yakt.ops.directory.installation import BROKER, NODE
 
 RUN = Path("/run/yakt-apply")
 

@@ -11,14 +11,15 @@ from yakt.client.output import advise
 from yakt.config.file import read_text
 from yakt.errors import ConfigError
 from yakt.net.pem_files import certificates_in
-from yakt.ops.setup import certs
-from yakt.ops.setup.init import journal, ledger
-from yakt.ops.setup.init.layout import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, Layout, Rotation
-from yakt.ops.setup.init.logins import CA_FILE, NEW_CA, OLD_CA
-from yakt.ops.setup.init.manifest import MANIFEST, MANIFEST_FILE, parse_manifest
-from yakt.ops.setup.init.old_backups import check_age
-from yakt.ops.setup.init.running import run_task, warn
-from yakt.ops.setup.init.tasks import Task
+from yakt.ops import certs
+from yakt.ops.directory import ledger
+from yakt.ops.directory.layout import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, Layout, Rotation
+from yakt.ops.directory.logins import CA_FILE, NEW_CA, OLD_CA
+from yakt.ops.directory.manifest import MANIFEST, MANIFEST_FILE, parse_manifest
+from yakt.ops.directory.recovery.old_backups import check_age
+from yakt.ops.init import journal
+from yakt.ops.init.running import run_task, warn
+from yakt.ops.init.tasks import Task
 
 add_arguments = certs.add_arguments
 

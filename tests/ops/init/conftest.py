@@ -1,0 +1,1 @@
+from tests.support.init_fixtures import first_day, in_cluster  # noqa: F401

@@ -1,0 +1,75 @@
+"""What a broker's server.properties says about its id, addresses and directories. Pure."""
+
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from yakt.net.address import Address
+from yakt.ops.directory import merging
+from yakt.ops.directory.layout import BROKER_PORT, Server
+
+FILE = Path("server.properties")
+ADDRESS_KEYS = ("listeners", "advertised.listeners")
+DIRECTORY_KEYS = ("log.dirs", "log.dir", "metadata.log.dir")
+_ADDRESS = re.compile(r"(?<=://)(?P<host>[^,]*):(?P<port>-?[0-9]+)")
+
+
+def path_of(broker: Server) -> Path:
+    """The broker's file within the cluster's directory."""
+    return broker.host / FILE
+
+
+def properties_in(text: str) -> dict[str, str]:
+    """The properties whose values can be read."""
+    return {key: value for key, value in merging.values(FILE, text).items() if value is not None}
+
+
+def id_in(text: str) -> int | None:
+    """The broker's id; None if the text has none."""
+    properties = properties_in(text)
+    written = properties.get("node.id", properties.get("broker.id", ""))
+    return int(written) if re.fullmatch(r"[0-9]{1,10}", written) else None
+
+
+def directories(properties: Mapping[str, str]) -> list[str]:
+    """The directories that the broker needs formatted."""
+    of_partitions = properties.get("log.dirs", properties.get("log.dir", "")).split(",")
+    named = (directory.strip() for directory in (*of_partitions, properties.get("metadata.log.dir", "")))
+    return list(dict.fromkeys(filter(None, named)))
+
+
+def advertised_listeners(properties: Mapping[str, str]) -> str:
+    """The list of listeners that clients are told."""
+    return properties.get("advertised.listeners") or properties.get("listeners", "")
+
+
+def inter_broker_port(properties: Mapping[str, str]) -> int:
+    """The port of the listener between the brokers, which accepts the cluster's certificates."""
+    name = properties.get("inter.broker.listener.name") or properties.get("security.inter.broker.protocol", "")
+    found = re.search(rf"(?i)(?:^|,)\s*{re.escape(name)}://[^,]*:([0-9]{{1,5}})", advertised_listeners(properties))
+    return int(found[1]) if found else BROKER_PORT
+
+
+def hosts_in(listeners: str) -> list[str]:
+    """The host of each listener. It is empty for a listener without a particular, valid host."""
+    return [_host(_ADDRESS.search(listener)) for listener in listeners.split(",") if listener.strip()]
+
+
+def with_hosts(listeners: str, new_host: Callable[[str], str]) -> str:
+    """A list of listeners in which each host, as `hosts_in` gives it, is replaced."""
+
+    def replace(address: re.Match[str]) -> str:
+        old = _host(address)
+        new = new_host(old)
+        return address[0] if new == old else str(Address(new, int(address["port"])))
+
+    return ",".join(_ADDRESS.sub(replace, listener.strip()) for listener in listeners.split(","))
+
+
+def _host(address: re.Match[str] | None) -> str:
+    if address is not None:
+        with suppress(ValueError):
+            parsed = Address.parse(f"{address['host']}:1")
+            return "" if parsed.is_wildcard else parsed.host.lower().removesuffix(".")
+    return ""

@@ -1,0 +1,1 @@
+"""Makes sense of directories from earlier releases, with lost files, or partly from a backup."""

@@ -1,0 +1,1 @@
+"""Applies a task to the CA, the certificates and the keys."""

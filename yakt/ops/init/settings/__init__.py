@@ -1,0 +1,1 @@
+"""Derives the settings files after a task, and keeps the user's edits in them. Pure."""

@@ -1,0 +1,1 @@
+"""The steps that `yakt init` prints. Pure."""

@@ -1,0 +1,351 @@
+"""What `yakt init` prints: how to install and start the files, and what the cluster does not protect against."""
+
+import shlex
+import textwrap
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import attrs
+
+from yakt import __version__
+from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
+from yakt.metadata import recommended
+from yakt.metadata.printable import printable
+from yakt.ops.certs import DAYS
+from yakt.ops.directory import broker_files, installation, merging
+from yakt.ops.directory.installation import BROKER, EXTRAS, NODE
+from yakt.ops.directory.layout import (
+    ADMIN_DIRECTORY,
+    BROKER_PORT,
+    CLIENTS_DIRECTORY,
+    NODE_PORTS,
+    Layout,
+    Server,
+    addresses,
+)
+from yakt.ops.directory.logins import PAGE_PASSWORD, PAGE_USER
+from yakt.ops.directory.reserve import create_reserves
+from yakt.ops.directory.templates import (
+    BROKER_CONFIG,
+    BROKER_STATE,
+    CLIENT_CONFIG,
+    NODE_CONFIG,
+    NODE_STATE,
+    PROMETHEUS_CONFIG,
+    Files,
+    settings_files,
+)
+
+WIDTH = 80
+PROMETHEUS_FILES = "prometheus.pem prometheus.key ca.pem alerts.yml"
+WHY_RESERVE = "The long command reserves 1 % of the volume, at most 1 GiB, in case the disk fills (docs/full-disks.md)."
+_FORMAT_WARNING = "Kafka may warn about default.replication.factor: keep it, as older brokers and the check use it."
+
+
+class Step(NamedTuple):
+    """What to do, and the commands for it."""
+
+    text: str
+    commands: Sequence[str] = ()
+    items: Sequence[str] = ()
+
+    def __str__(self) -> str:
+        # Commands stay in one line each, so that they can be pasted.
+        return "\n".join(
+            [
+                wrapped(self.text),
+                *(f"- {item}" for item in self.items),
+                *(f"    {command}" for command in self.commands),
+            ]
+        )
+
+
+NODE_FIREWALL = Step(
+    f"In the nodes' firewalls, open the TCP ports {NODE_PORTS['peer']} for the other nodes, "
+    f"{NODE_PORTS['line']} for this machine, {NODE_PORTS['http']} for Prometheus, and {NODE_PORTS['kafka']} "
+    "for the brokers."
+)
+BROKER_FIREWALL = Step(
+    f"In the brokers' firewalls, open the TCP port {BROKER_PORT} for applications, brokers, nodes and this machine."
+)
+
+
+def wrapped(text: str) -> str:
+    """A paragraph that fits a terminal."""
+    return textwrap.fill(text, WIDTH, break_long_words=False, break_on_hyphens=False)
+
+
+@attrs.frozen
+class Guide:
+    """The steps for one cluster. `program` is the shell's word for `yakt`, and `directory` is as the user typed it."""
+
+    layout: Layout
+    program: str
+    directory: Path
+
+    def for_cluster(self) -> Iterator[Step]:
+        """From the new files to the first record."""
+        yield Step(f"{self.directory} now has the files of the cluster {self.layout.cluster_id}")
+        if not self.layout.is_local:
+            yield Step(
+                "One command installs and starts all nodes and brokers over ssh (docs/apply.md). Of the steps below, "
+                'it replaces "Start the nodes" and "Start the brokers":',
+                items=[self.apply(with_wheel=True)],
+            )
+        files = settings_files(self.layout)
+        yield from self.for_nodes(self.layout.nodes, files)
+        yield from self._for_brokers(self.layout.brokers, files)
+        yield self._check()
+
+        broker = shlex.quote(addresses(self.layout.brokers[:1], BROKER_PORT))
+        # Kafka 4.2 has renamed this option (KIP-1147).
+        option = "--command-config" if "streams.version" in self.layout.release.levels else "--producer.config"
+        login = self.path(ADMIN_DIRECTORY, "client.properties")
+        yield Step(
+            "Write a first record, and create a login for an application. The write creates its topic, so a warning "
+            "of UNKNOWN_TOPIC_OR_PARTITION is expected:",
+            [
+                f"echo hello | kafka-console-producer.sh --bootstrap-server {broker} --topic hello {option} {login}",
+                f"{self.program} init {self.path()} --add-clients NAME",
+            ],
+        )
+        yield self._for_prometheus()
+        yield self.for_live_page()
+        yield Step(
+            f"Keep {self.directory / ADMIN_DIRECTORY} secret, and back it up: it has all keys. The certificates expire "
+            f"in {DAYS} days. Before then, renew them, and follow the steps that this prints:",
+            [f"{self.program} init {self.path()} --renew"],
+        )
+        yield Step(recommended.DEMOTION_COST)
+
+    def for_added_brokers(
+        self, brokers: Sequence[Server], files: Files, preparations: Sequence[Step] = ()
+    ) -> Iterator[Step]:
+        """From the new files to running brokers."""
+        names = ", ".join(f"broker {broker.id} on {broker.host}" for broker in brokers)
+        yield Step(f"{self.directory} now has the files of {names}. No other server needs a restart.")
+        yield from preparations
+        yield from self._for_brokers(brokers, files)
+        yield Step(
+            "Existing partitions stay where they are until `yakt reassign` moves them, and replication factors "
+            "do not change."
+        )
+        yield self._check()
+
+        bootstrap = shlex.quote(addresses(self.layout.brokers[:3], BROKER_PORT))
+        login = self.path(ADMIN_DIRECTORY, "client.properties")
+        yield Step(
+            "A new broker does not inherit edits that were made on the other hosts. Compare the running brokers before "
+            "you move partitions:",
+            [f"{self.program} check --bootstrap-server {bootstrap} --command-config {login}"],
+        )
+
+    def for_client(self, name: str) -> Iterator[Step]:
+        """From the new files to an application that may read and write."""
+        written = (
+            f"{self.directory / CLIENTS_DIRECTORY / name} now has the login of {name}: client.properties is for Java, "
+            "and librdkafka.properties for other clients."
+        )
+        if self.layout.is_local:
+            yield Step(written)
+        else:
+            yield Step(
+                f"{written} Copy the directory to the application's host, and run this in it, with its user as USER:",
+                [install("USER", CLIENT_CONFIG / name, "*.properties *.pem")],
+            )
+
+        operations = {"topic": "CREATE,READ,WRITE", "group": "READ", "transactional-id": "WRITE"}
+        grants = [
+            f"{self.program} acl add {kind}/{name}. --pattern PREFIXED --principal User:CN={name} --operation {allowed}"
+            for kind, allowed in operations.items()
+        ]
+        yield Step(
+            "The login has no permissions yet. These ACLs allow only the topics, group ids and transactional ids that "
+            f'start with "{name}.", such as the topic {name}.events. So a consumer needs a group such as '
+            f"{name}.readers (group.id, or --group). Run on this machine:",
+            [self.login(), *grants],
+        )
+        yield Step(
+            f"Kafka Streams needs an application.id such as {name}.app, and the ACL for topics again with --operation "
+            "DELETE,DESCRIBE_CONFIGS. Without DELETE, its repartition topics grow for ever."
+        )
+
+    def for_live_page(self) -> Step:
+        """A login for browsers, which can change nothing and read no records."""
+        password = self.path(ADMIN_DIRECTORY, PAGE_PASSWORD)
+        grant = f"--principal User:{PAGE_USER} --operation DESCRIBE,DESCRIBE_CONFIGS"
+        return Step(
+            f"The live page is at https://{addresses(self.layout.nodes[:1], NODE_PORTS['http'])}/, with a certificate "
+            f"from {self.path(ADMIN_DIRECTORY, 'ca.pem')}. To open it as the read-only user {PAGE_USER}, with the "
+            f"password in {password}, run on this machine:",
+            [
+                f"{self.program} scram set {PAGE_USER} password= < {password}",
+                f"{self.program} acl add cluster/ {grant}",
+                f"{self.program} acl add 'topic/*' {grant}",
+            ],
+        )
+
+    def for_nodes(self, nodes: Sequence[Server], files: Files, *, are_joining: bool = False) -> Iterator[Step]:
+        """From the new files to running nodes. Joining ones must never bootstrap, whatever their files come to list."""
+        if self.layout.is_local:
+            if missing := missing_packages(HTTP_PACKAGES):
+                yield Step("Install the packages that serve the metrics:", [command_to_install(*missing)])
+            commands = [f"{self.program} serve {self.path(node.host, 'node.toml')}" for node in nodes]
+            yield Step("Start each node in its own terminal:", commands)
+            return
+
+        yield NODE_FIREWALL
+        yield Step(
+            "If you have no wheel of YAKt, build one in its checkout:",
+            ["python3 -m pip wheel --no-deps --wheel-dir dist ."],
+        )
+        records = [f"sudo {installation.write_machine_record(self.layout.cluster_id, node.id)}" for node in nodes]
+        yield Step(
+            f"Start the nodes. {self.copy(nodes)}, put the wheel into it, and run this in it. {WHY_RESERVE}",
+            [
+                f"sudo python3 -m venv {NODE.software}",
+                f"sudo {NODE.software}/bin/pip install './yakt-{__version__}-py3-none-any.whl[{EXTRAS}]'",
+                f"sudo chmod -R a+rX {NODE.software}",
+                f"sudo {installation.LINK_PROGRAMS}",
+                f"sudo {installation.CREATE_NODE_USER}",
+                install("yakt", NODE_CONFIG, "node* ca.pem"),
+                f"sudo install -m 644 {NODE.unit_file.name} {NODE.unit_file.parent}/",
+                *(records if are_joining else ()),
+                _reserve_for_nodes(nodes, files),
+                "sudo systemctl enable --now yakt",
+            ],
+        )
+
+    def _for_brokers(self, brokers: Sequence[Server], files: Files) -> Iterator[Step]:
+        kafka = f"Kafka {self.layout.release.name} or later"
+        if self.layout.is_local:
+            paths = [self.path(broker.host, "server.properties") for broker in brokers]
+            commands = [command for path in paths for command in self.format_and_start(path)]
+            yield Step(f"Format and start each broker in its own terminal, with {kafka}. {_FORMAT_WARNING}", commands)
+            return
+
+        yield BROKER_FIREWALL
+        start = self.format_and_start(f"{BROKER_CONFIG}/server.properties")
+        yield Step(
+            f"Start the brokers. {self.copy(brokers)}, and run this in it. The commands expect {kafka} in /opt/kafka, "
+            "owned by the user kafka. The last command runs the broker in the foreground; if you have a service for "
+            f"Kafka, start that instead. {WHY_RESERVE} {_FORMAT_WARNING}",
+            [
+                *install_broker(),
+                reserve_for_brokers(brokers, files),
+                *map(as_kafka, start),
+            ],
+        )
+
+    def format_and_start(self, file: str, *, only_new: bool = False) -> tuple[str, str]:
+        """Kafka's scripts that format and start the broker of this file."""
+        return (
+            installation.format_storage(self.layout.cluster_id, file, only_new=only_new),
+            f"kafka-server-start.sh {file}",
+        )
+
+    def _check(self) -> Step:
+        log_in = "Log in" if self.layout.is_local else "Back on this machine, log in"
+        return Step(f"{log_in} as the administrator, and check the cluster:", [self.login(), f"{self.program} check"])
+
+    def _for_prometheus(self) -> Step:
+        job = self.path(ADMIN_DIRECTORY, "prometheus.yml")
+        if self.layout.is_local:
+            return Step("Collect the metrics:", [f"prometheus --config.file {job} --web.listen-address 127.0.0.1:9090"])
+        return Step(
+            f"Add the job and the rules in {job} to Prometheus. Copy these files from there to its host, and run:",
+            [install("prometheus", PROMETHEUS_CONFIG, PROMETHEUS_FILES)],
+        )
+
+    def copy(self, servers: Sequence[Server]) -> str:
+        """The start of a sentence that brings the files to these servers."""
+        return f"Copy {self.directory / 'HOST'} to each host ({', '.join(server.host for server in servers)})"
+
+    def apply(self, *, with_wheel: bool = False) -> str:
+        """The command that makes the hosts match the directory."""
+        wheel = f" --wheel dist/yakt-{__version__}-py3-none-any.whl" if with_wheel else ""
+        return f"{self.program} apply {self.path()}{wheel}"
+
+    def login(self) -> str:
+        """The command that logs in as the administrator."""
+        return f". {self.path(ADMIN_DIRECTORY, 'env')}"
+
+    def path(self, *parts: str) -> str:
+        """A path in the cluster's directory as one word of a command, which no program takes for an option."""
+        path = str(self.directory.joinpath(*parts))
+        return shlex.quote(f"./{path}" if path.startswith("-") else path)
+
+
+def install(owner: str, directory: Path, files: str) -> str:
+    """The command that installs files which only their owner may read."""
+    return f"sudo install -D -o {owner} -m 600 -t {directory} {files}"
+
+
+def install_broker() -> list[str]:
+    """The commands that give a host the files of its first broker."""
+    return [
+        install("kafka", BROKER_CONFIG, "server.properties broker*.pem ca.pem"),
+        f"sudo install -d -o kafka {BROKER_STATE} && cd {BROKER_STATE}",
+    ]
+
+
+def reserve_for_brokers(brokers: Sequence[Server], files: Files) -> str:
+    """The command that creates the reserves on the host of any of these brokers."""
+    properties = [broker_files.properties_in(files[broker_files.path_of(broker)]) for broker in brokers]
+    return _reserve([BROKER_STATE / path for of_broker in properties for path in broker_files.directories(of_broker)])
+
+
+def _reserve_for_nodes(nodes: Sequence[Server], files: Files) -> str:
+    paths = [Path(node.host, "node.toml") for node in nodes]
+    return _reserve([NODE_STATE / str(merging.values(path, files[path]).get("node.data", "")) for path in paths])
+
+
+def _reserve(directories: Sequence[Path]) -> str:
+    distinct = list(dict.fromkeys(map(str, directories)))
+    return f"sudo {printable(create_reserves(distinct))}"
+
+
+def as_kafka(script: str) -> str:
+    """The command that runs one of Kafka's scripts on a broker's host."""
+    return f"sudo -u {BROKER.unit} {BROKER.software}/bin/{script}"
+
+
+def warnings(layout: Layout) -> Iterator[str]:
+    """The risks that follow from the user's choice of servers and release."""
+    yield from quorum_warnings(layout)
+
+    replicas = recommended.replicas_for(len(layout.brokers))
+    if replicas < recommended.REPLICAS:
+        yield (
+            f"With fewer than three brokers, topics get the replication factor {replicas} and min ISR "
+            f"{recommended.min_isr_for(replicas)}, so one lost disk can lose acknowledged records. Use three in "
+            "production."
+        )
+
+    release = layout.release
+    if "transaction.version" not in release.levels:
+        yield (
+            f"With the features of Kafka {layout.release_version}, a delayed commit can make consumers read aborted "
+            "records (KAFKA-17754). Kafka 4.0 prevents that."
+        )
+    if (skipped_markers := recommended.skipped_markers_warning(release.name)) is not None:
+        yield f"{skipped_markers} If you use transactions, prefer that version, with --release-version 4.2."
+
+
+def quorum_warnings(layout: Layout) -> Iterator[str]:
+    """The risks that follow from the number and the racks of the nodes."""
+    if len(layout.nodes) == 1:
+        yield "With one node, no partition can get a new leader while that node is down. Use three in production."
+    if (rack := _rack_with_majority(layout)) is not None:
+        yield f'Most nodes are in the rack "{rack}", so the quorum stops if it fails. Spread them over three racks.'
+    if len(layout.nodes) % 2 == 0:
+        yield f"{len(layout.nodes)} nodes tolerate no more failures than {len(layout.nodes) - 1}. Use three or five."
+
+
+def _rack_with_majority(layout: Layout) -> str | None:
+    """The rack whose failure would stop a quorum of several nodes."""
+    racks = {server.host: server.rack for server in (*layout.nodes, *layout.brokers) if server.rack}
+    node_counts = Counter(racks[node.host] for node in layout.nodes if node.host in racks)
+    return next((rack for rack, count in node_counts.items() if count > max(1, len(layout.nodes) // 2)), None)
