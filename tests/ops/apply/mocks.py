@@ -7,11 +7,12 @@ import pytest
 
 from tests.support.init_directories import CLUSTER, edit, yakt
 from yakt.ops.apply import command
-from yakt.ops.apply.directory import read_directory
 from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, StoredDefaults, Voter
 from yakt.ops.apply.goal import Release
+from yakt.ops.apply.wanted import goal_of
 from yakt.ops.directory import ledger
 from yakt.ops.directory.installation import BROKER
+from yakt.ops.directory.reading import read
 
 
 def matching(goal, server):
@@ -32,7 +33,7 @@ def matching(goal, server):
 
 @pytest.fixture
 def goal(in_cluster):
-    return read_directory(CLUSTER.absolute()).goal
+    return goal_of(read(CLUSTER.absolute()))
 
 
 @pytest.fixture
@@ -88,8 +89,9 @@ def replace(old, new, files="*/server.properties"):
 
 def install(hosts):
     """The hosts get the directory's present files, as after a run."""
-    directory = read_directory(CLUSTER.absolute())
+    directory = read(CLUSTER.absolute())
+    goal = goal_of(directory)
     found, _ = hosts.inspect.return_value
-    found.update({server: matching(directory.goal, server) for server in directory.goal.servers})
-    texts = (text for setup in directory.goal.servers.values() for text in setup.files.values())
+    found.update({server: matching(goal, server) for server in goal.servers})
+    texts = (text for setup in goal.servers.values() for text in setup.files.values())
     ledger.store(CLUSTER, directory.ledger.with_texts(texts))

@@ -7,9 +7,10 @@ from tests.ops.apply.mocks import append, change, dry_run, install, refused, rep
 from tests.support.init_directories import CLUSTER, edit, init, yakt
 from yakt.client.replies import Reply, ReplyRow
 from yakt.ops.apply import cluster
-from yakt.ops.apply.directory import read_directory
 from yakt.ops.apply.facts import Directory, Found, StoredDefaults
 from yakt.ops.apply.ports import NotYetError
+from yakt.ops.apply.wanted import goal_of
+from yakt.ops.directory.reading import read
 
 YEAR = "log.retention.hours=8760"
 NINETY_DAYS = {"log.retention.ms": "7776000000"}
@@ -120,7 +121,7 @@ def test_a_broker_on_a_new_host_is_compared_with_its_old_file_although_its_disk_
     edit("admin/init.toml", "13@b3", "13@b5")
     init("--update")
     edit("b5/server.properties", YEAR, "")
-    *_, moved = read_directory(CLUSTER.absolute()).goal.brokers
+    *_, moved = goal_of(read(CLUSTER.absolute())).brokers
     hosts.inspect.return_value[0][moved] = Found(directories={"/var/lib/kafka/data/broker13": Directory()})
     assert "b5: log.retention.hours: 7 days instead of 365 days" in refused("--empty-disk b5")
 

@@ -2,6 +2,7 @@
 
 import ssl
 from pathlib import Path
+from types import SimpleNamespace
 
 import attrs
 import pytest
@@ -10,7 +11,9 @@ from yakt.errors import ConfigError
 from yakt.ops.directory import ledger
 from yakt.ops.directory.layout import plan_cluster
 from yakt.ops.directory.ledger import Ledger
-from yakt.ops.init.journal import AUTHORITIES
+from yakt.ops.directory.paths import AUTHORITIES
+from yakt.ops.directory.recovery.old_backups import check_authorities
+from yakt.ops.init.tasks import check_hosts_can_follow
 
 LAYOUT = plan_cluster(Path("/c"), "A" * 22, "4.2", "n1", "b1")
 
@@ -27,7 +30,7 @@ def test_each_stage_waits_for_the_last_one_of_this_very_rotation(last, following
 
     def check_with_hosts_at(files):
         applied = Ledger(with_data=frozenset({1}), stage=ledger.stage_of(last, files))
-        ledger.check_task(applied, before, after, disk, has_expired=False)
+        check_hosts_can_follow(SimpleNamespace(ledger=applied, layout=before, files=disk), after, has_expired=False)
 
     check_with_hosts_at(disk)
     with pytest.raises(ConfigError, match="not all hosts"):
@@ -36,9 +39,9 @@ def test_each_stage_waits_for_the_last_one_of_this_very_rotation(last, following
 
 def test_a_further_ca_of_the_user_is_no_other_stage():
     recorded = {AUTHORITIES: ledger.format_authorities(trusting("YAKt authority 1"))}
-    ledger.check_authorities(recorded | trusting("YAKt authority 1", "company"))
+    check_authorities(recorded | trusting("YAKt authority 1", "company"))
     with pytest.raises(ConfigError, match="another stage"):
-        ledger.check_authorities(recorded | trusting("YAKt authority 1", "YAKt authority 2"))
+        check_authorities(recorded | trusting("YAKt authority 1", "YAKt authority 2"))
 
 
 def test_a_full_ledger_forgets_the_oldest_file(monkeypatch):

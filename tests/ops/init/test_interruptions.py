@@ -18,7 +18,8 @@ from tests.support.init_directories import (
     node,
     refused,
 )
-from yakt.ops.init import journal, running
+from yakt.ops.directory import disk
+from yakt.ops.init import running
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("in_cluster")]
 
@@ -96,7 +97,7 @@ def test_an_interrupted_run_comes_before_another_task_and_overwrites_no_later_ed
 @pytest.mark.processes
 def test_runs_at_the_same_time_take_turns():
     command = [sys.executable, "-m", "yakt", "init", "cluster", "--add-nodes"]
-    with journal.locked(CLUSTER):
+    with disk.locked(CLUSTER):
         runs = [subprocess.Popen([*command, host], stderr=subprocess.PIPE) for host in "ab"]
         said = [run.stderr.readline() for run in runs]
     for run in runs:

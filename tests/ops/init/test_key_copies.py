@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from yakt.ops.init import journal
+from yakt.ops.directory import disk
 from yakt.ops.init.keys.key_copies import only_keys
 
 KEY = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"
@@ -26,5 +26,5 @@ def test_a_file_keeps_its_mode_unless_it_gains_a_key(tmp_path, old, mode):
     path = tmp_path / "ann.pem"
     path.write_text(old)
     path.chmod(0o640)
-    journal.replace(path, f"certificate\n{KEY}")
+    disk.replace(path, f"certificate\n{KEY}")
     assert path.stat().st_mode & 0o777 == mode

@@ -9,16 +9,17 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.init_directories import ADMIN, CLUSTER, edit, expire, files, init, refused, rotate, yakt
-from yakt.ops.apply.directory import read_directory
+from yakt.ops.apply.wanted import goal_of
 from yakt.ops.directory import ledger
+from yakt.ops.directory.reading import read
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("in_cluster")]
 
 
 def note_complete_run():
-    directory = read_directory(CLUSTER.absolute())
-    ids = frozenset(server.id for server in directory.goal.servers)
-    ledger.store(CLUSTER, replace(directory.ledger, with_data=ids, stage=directory.goal.stage))
+    directory = read(CLUSTER.absolute())
+    ids = frozenset(server.id for server in goal_of(directory).servers)
+    ledger.store(CLUSTER, replace(directory.ledger, with_data=ids, stage=goal_of(directory).stage))
 
 
 @pytest.mark.external
@@ -99,9 +100,9 @@ def test_an_edit_gets_a_step_and_stays_known_after_its_file_is_replaced():
 def test_a_rotation_after_the_loss_of_admin_uses_the_key_of_a_broker():
     shutil.rmtree(ADMIN)
     init("--rotate-ca trust")
-    assert read_directory(CLUSTER.absolute()).login.name == "broker11.pem"
+    assert read(CLUSTER.absolute()).login.name == "broker11.pem"
     init("--rotate-ca issue")
-    assert read_directory(CLUSTER.absolute()).login.name == "admin.pem"
+    assert read(CLUSTER.absolute()).login.name == "admin.pem"
     assert "b3:9092 -cert cluster/admin/rotation/old-admin.pem" in init("--rotate-ca finish")
 
 

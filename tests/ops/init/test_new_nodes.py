@@ -8,9 +8,10 @@ import attrs
 import pytest
 
 from tests.support.init_directories import CLUSTER, edit, init, names, node
-from yakt.ops.apply.directory import read_directory
+from yakt.ops.apply.wanted import goal_of
 from yakt.ops.directory import merging
 from yakt.ops.directory.layout import Server, plan_cluster
+from yakt.ops.directory.reading import read
 from yakt.ops.directory.templates import settings_files
 from yakt.ops.init.settings.node_inheritance import OtherNode, inherit_addresses, settings_in, unsettled_keys
 
@@ -134,4 +135,4 @@ def test_a_new_brokers_certificate_has_the_names_that_it_inherits():
     init("--update")
     init("--add-brokers b4")
     assert names("b4/broker14.pem") == {"b4", "localhost"}
-    read_directory(CLUSTER.absolute())
+    goal_of(read(CLUSTER.absolute()))

@@ -23,7 +23,8 @@ from tests.support.init_directories import (
 )
 from tests.support.init_fixtures import copy_cluster
 from tests.support.releases import SOURCES
-from yakt.ops.init import journal
+from yakt.ops.directory import disk
+from yakt.ops.directory.paths import RECORD
 
 pytestmark = pytest.mark.slow
 NODES = {1: "n1", 2: "n2", 3: "n3"}
@@ -121,14 +122,14 @@ def test_an_admin_directory_on_its_own_is_renewed(start_at):
 
 def test_a_host_directory_that_cannot_be_read_stops_no_renewal(start_at, monkeypatch):
     start_at("finish")
-    read = journal.read
+    read = disk.read
 
     def read_unless_of_b2(path):
         if path.parent.name == "b2":
             raise PermissionError(13, "Permission denied", str(path))
         return read(path)
 
-    monkeypatch.setattr(journal, "read", read_unless_of_b2)
+    monkeypatch.setattr(disk, "read", read_unless_of_b2)
     assert re.search("node1.pem: valid for 365 days.*Permission denied", yakt(RENEW))
 
 
@@ -157,7 +158,7 @@ def test_a_rotation_replaces_lost_keys_although_a_removed_node_has_an_older_ca(s
     ("accepted", "passes"), [("*/admin.pem", True), ("*.pem", False), ("*/old-admin.pem", False), ("nothing", False)]
 )
 def test_the_last_stage_waits_until_a_broker_accepts_the_new_key_and_only_that(history, accepted, passes):
-    steps = json.loads((history / "finish" / journal.RECORD).read_text())["steps"]
+    steps = json.loads((history / "finish" / RECORD).read_text())["steps"]
     [probe] = [line for line in steps.splitlines() if "s_client" in line and "b2:" in line]
     broker = f'openssl() {{ case "$*" in {accepted}) true;; *) false;; esac; }}; sleep() {{ exit 1; }}'
     assert (subprocess.run(["sh", "-c", f"{broker}; {probe}"], check=False).returncode == 0) == passes

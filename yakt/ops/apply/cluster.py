@@ -19,13 +19,13 @@ from yakt.metadata.findings import Risk
 from yakt.metadata.reasons import ReasonCode
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.net.address import Address
-from yakt.ops.apply.directory import ClusterDirectory, node_config
 from yakt.ops.apply.facts import Quorum, Registration, StoredDefaults, Voter
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.ports import NotYetError, StoppedError
 from yakt.ops.directory import broker_files, logins, pem
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.layout import NODE_PORTS
+from yakt.ops.directory.reading import ClusterDirectory
 from yakt.ops.follow.quorum_rows import SILENT_MS
 from yakt.queries.check.health import DANGERS
 from yakt.wire.frame import encode_frame
@@ -40,7 +40,7 @@ class LineCluster:
     def __init__(self, directory: ClusterDirectory, goal: Goal) -> None:
         self._directory = directory
         self._goal = goal
-        self._configs = {node: node_config(node, goal.servers[node]) for node in goal.nodes}
+        self._configs = {node: config for node in goal.nodes if (config := goal.servers[node].config)}
         self._clients: dict[Server | None, BlockingClient] = {}
 
     def close(self) -> None:

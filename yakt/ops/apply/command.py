@@ -18,7 +18,6 @@ from yakt.metadata.printable import printable
 from yakt.net import open_files
 from yakt.ops.apply import access, lost_records, report
 from yakt.ops.apply.cluster import LineCluster
-from yakt.ops.apply.directory import ClusterDirectory, read_directory
 from yakt.ops.apply.goal import Goal
 from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.plan import Plan
@@ -27,11 +26,13 @@ from yakt.ops.apply.progress import PrintedProgress
 from yakt.ops.apply.refusals import refusals
 from yakt.ops.apply.roller import YaktRoll, broker_options, parse_roll_options
 from yakt.ops.apply.rollout import Rollout
+from yakt.ops.apply.wanted import goal_of
 from yakt.ops.apply.wheels import Wheels, read_wheels
 from yakt.ops.brokers import read_command
-from yakt.ops.directory import ledger
+from yakt.ops.directory import disk, ledger
 from yakt.ops.directory.logins import CA_FILE
-from yakt.ops.init import journal
+from yakt.ops.directory.paths import JOURNAL
+from yakt.ops.directory.reading import ClusterDirectory, read
 from yakt.ops.roll.command import parse_seconds
 
 _HOST_OPTIONS = {
@@ -101,11 +102,14 @@ def run(arguments: argparse.Namespace) -> int:
     os.environ.pop("YAKT_USER", None)  # A password would take precedence over the directory's certificate.
     open_files.raise_limit()
     path = Path(os.path.realpath(arguments.directory))
-    with journal.locked(path):
+    with disk.locked(path):
         try:
-            directory = read_directory(path)
+            if (path / JOURNAL).exists():
+                raise StoppedError(f"`yakt init` was interrupted in {path}: repeat that command first")
+            directory = read(path)
+            goal = goal_of(directory)
             wheels = None if arguments.wheel is None else read_wheels(arguments.wheel)
-            goal = _with_options(directory.goal, arguments, wheels)
+            goal = _with_options(goal, arguments, wheels)
             with (
                 closing(SshHosts(goal, wheels, arguments.timeout)) as hosts,
                 closing(LineCluster(directory, goal)) as cluster,

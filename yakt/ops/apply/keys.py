@@ -9,9 +9,8 @@ from yakt.ops import certs
 from yakt.ops.apply.goal import Server, Setup
 from yakt.ops.directory import broker_files, pem
 from yakt.ops.directory.installation import BROKER
-from yakt.ops.directory.layout import ADMIN_DIRECTORY
 from yakt.ops.directory.logins import CA_FILE, OLD_CA
-from yakt.ops.directory.templates import Files
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, Files
 
 _EXPIRED = 10
 """OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED."""

@@ -9,15 +9,16 @@ from tempfile import NamedTemporaryFile
 from yakt.client.exit_status import DONE
 from yakt.metadata import recommended
 from yakt.net.address import Address
-from yakt.ops.apply.directory import ClusterDirectory
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.ports import StoppedError
 from yakt.ops.directory import broker_files, merging
+from yakt.ops.directory.formats import digest
 from yakt.ops.directory.installation import BROKER
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, BROKER_PORT
+from yakt.ops.directory.layout import BROKER_PORT
 from yakt.ops.directory.logins import CA_FILE
-from yakt.ops.init.keys.key_copies import digest
+from yakt.ops.directory.paths import ADMIN_DIRECTORY
+from yakt.ops.directory.reading import ClusterDirectory
 from yakt.ops.roll import command as roll_command
 from yakt.ops.roll.roll_file import RollFileError, State, open_roll_file
 

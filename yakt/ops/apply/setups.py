@@ -16,10 +16,9 @@ from yakt.net.certificates import subject_of
 from yakt.ops import certs
 from yakt.ops.apply.goal import Authority, Setup
 from yakt.ops.directory import broker_files, pem
-from yakt.ops.directory.formats import decoded
+from yakt.ops.directory.formats import decoded, digest
 from yakt.ops.directory.installation import BROKER, NODE, Role
 from yakt.ops.directory.logins import CA_FILE
-from yakt.ops.init.keys.key_copies import digest
 from yakt.storage import properties as java_properties
 
 _DESCRIBING = threading.Lock()

@@ -1,22 +1,19 @@
-"""Finds the brokers to which the user has given another host in `init.toml`, and moves their settings. Pure.
+"""Finds the brokers to which the user has given another host in `init.toml`. Pure.
 
 The old host is taken from the record of the last run, and not from the files alone: the user may have renamed or
 deleted that host's directory, and a copy such as `b3.bak` has the broker's id too.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 import attrs
 
-from yakt.errors import ConfigError
-from yakt.ops.directory import broker_files, merging
-from yakt.ops.directory.broker_files import ADDRESS_KEYS, FILE, id_in, path_of
-from yakt.ops.directory.layout import Layout, Server, checked, parse_servers, refusal
-from yakt.ops.directory.templates import Files
+from yakt.ops.directory.broker_files import FILE, id_in, path_of
+from yakt.ops.directory.layout import Layout, Server, refusal
+from yakt.ops.directory.paths import Files
 
 
 class Move(NamedTuple):
@@ -32,39 +29,10 @@ def move_marker(broker: Server) -> Path:
     return Path(broker.host, f"moved-broker{broker.id}")
 
 
-def with_finished_moves(layout: Layout, disk: Files, derived: Files) -> Layout:
-    """Correct an `init.toml` from a backup, which lists brokers on the hosts that they have left since."""
-    # A user who moves a broker back has a record without that host. A backup's record still has it.
-    brokers = tuple(
-        _follow_markers(broker, disk) if path_of(broker) in derived else broker for broker in layout.brokers
-    )
-    return checked(attrs.evolve(layout, brokers=brokers), "brokers") if brokers != layout.brokers else layout
-
-
-def without_left_hosts(derived: Files, disk: Files) -> Files:
-    """A record without the files of brokers that have left those hosts."""
-    left = {
-        host / FILE
-        for broker_id, hosts in _hosts_by_id(derived).items()
-        for host in hosts
-        if move_marker(Server(broker_id, host, "")) in disk
-    }
-    return {path: text for path, text in derived.items() if path not in left}
-
-
-def _follow_markers(broker: Server, disk: Files) -> Server:
-    visited = set()
-    while broker not in visited and move_marker(broker) in disk:
-        visited.add(broker)
-        with suppress(ConfigError):
-            broker = parse_servers("brokers", disk[move_marker(broker)].strip(), broker.id)[0]
-    return broker
-
-
 def find_moves(layout: Layout, disk: Files, derived: Files) -> list[Move]:
     """The moves since the run that has recorded `derived`. Raises ConfigError."""
-    recorded = _hosts_by_id(without_left_hosts(derived, disk))
-    on_disk = _hosts_by_id(disk)
+    recorded = hosts_by_id(derived)
+    on_disk = hosts_by_id(disk)
     moves = []
     for broker in layout.brokers:
         hosts = recorded[broker.id] or on_disk[broker.id]
@@ -82,28 +50,8 @@ def before_moves(layout: Layout, moves: Sequence[Move]) -> Layout:
     return attrs.evolve(layout, brokers=tuple(old.get(broker, broker) for broker in layout.brokers))
 
 
-def files_left_behind(layout: Layout, disk: Files, derived: Files) -> Iterator[tuple[Server, Path]]:
-    """Each broker that YAKt 0.9.0 has moved, with its old file. That release did not carry the edits over."""
-    recorded = _hosts_by_id(derived)
-    for broker in layout.brokers:
-        for host in recorded[broker.id]:
-            if host != broker.host and id_in(disk.get(host / FILE, "")) == broker.id:
-                yield broker, host / FILE
-
-
-def with_new_host(move: Move, text: str) -> str:
-    """The file with the new host in all listeners that name the old one."""
-    properties = broker_files.properties_in(text)
-    for key in ADDRESS_KEYS:
-        if move.old.host in broker_files.hosts_in(properties.get(key, "")):
-            listeners = broker_files.with_hosts(
-                properties[key], lambda host: move.new.host if host == move.old.host else host
-            )
-            text = merging.with_property(text, key, listeners)
-    return text
-
-
-def _hosts_by_id(files: Files) -> defaultdict[int, list[str]]:
+def hosts_by_id(files: Files) -> defaultdict[int, list[str]]:
+    """The hosts that have a broker's settings among these files."""
     hosts = defaultdict(list)
     for path, text in files.items():
         is_broker_file = path.name == FILE.name and len(path.parts) == 2

@@ -1,5 +1,6 @@
 """Writes settings with their reasons in the syntax of each kind of file. No value can become a key or a command."""
 
+import hashlib
 import json
 import re
 import shlex
@@ -80,3 +81,8 @@ def _escape_for_java(character: str) -> str:
 def decoded(text: str) -> str:
     """A file's text as a node reads it, even if an editor for Windows has saved it. Raises ValueError."""
     return decode_text(text.encode(errors="surrogateescape"))
+
+
+def digest(text: str) -> str:
+    """A short name for a text."""
+    return hashlib.sha256(text.encode(errors="surrogateescape")).hexdigest()[:16]

@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from yakt.ops.directory.logins import CA_FILE
-from yakt.ops.directory.templates import BROKER_CONFIG, BROKER_STATE, NODE_CONFIG, NODE_STATE
 
+CLIENT_CONFIG = Path("/etc/kafka-clients")
+PROMETHEUS_CONFIG = Path("/etc/prometheus/yakt")
 EXTRAS = "http,shell"
 NEED_NO_RESTART = frozenset({"cluster.voters", "cluster.release_version"})
 """The settings that a node reads again by itself, or uses only for a new cluster."""
@@ -53,8 +54,9 @@ class Role(NamedTuple):
         return [self.settings, self.config / CA_FILE, key, *of_node]
 
 
-NODE = Role("node", "yakt", NODE_CONFIG / "node.toml", NODE_STATE, Path("/opt/yakt"))
-BROKER = Role("broker", "kafka", BROKER_CONFIG / "server.properties", BROKER_STATE, Path("/opt/kafka"))
+# The packaged units have these paths too.
+NODE = Role("node", "yakt", Path("/etc/yakt/node.toml"), Path("/var/lib/yakt"), Path("/opt/yakt"))
+BROKER = Role("broker", "kafka", Path("/etc/kafka/server.properties"), Path("/var/lib/kafka"), Path("/opt/kafka"))
 
 CREATE_NODE_USER = f"useradd --system --home-dir {NODE.state} {NODE.unit}"
 LINK_PROGRAMS = f"ln -sf {NODE.software}/bin/yakt {NODE.software}/bin/yakt-shell /usr/local/bin/"

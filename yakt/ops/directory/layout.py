@@ -15,6 +15,7 @@ from yakt.metadata.kafka_releases import KafkaRelease, parse_release
 from yakt.metadata.printable import printable
 from yakt.net.address import Address, refuse_login
 from yakt.net.listening import is_loopback, is_name
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, CLIENTS_DIRECTORY
 
 NODE_PORTS = {"peer": 7101, "line": 7201, "http": 7301, "kafka": 7401}
 BROKER_PORT = 9092
@@ -23,9 +24,6 @@ FIRST_BROKER_ID = 11
 SERVERS_MAX = 1000
 RACK_LENGTH_MAX = 255
 
-ADMIN_DIRECTORY = "admin"
-CLIENTS_DIRECTORY = "clients"
-"""Every other directory is named after a host."""
 
 Rotation: TypeAlias = Literal["none", "trust", "issue", "finish"]
 

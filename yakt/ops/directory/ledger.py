@@ -10,14 +10,12 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from yakt.ops.directory import pem
+from yakt.ops.directory import disk, pem
+from yakt.ops.directory.formats import digest
 from yakt.ops.directory.installation import BROKER, NODE
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, Layout, Rotation, refusal
-from yakt.ops.directory.logins import CA_FILE, OLD_CA
-from yakt.ops.directory.templates import GITIGNORE, Files
-from yakt.ops.init import journal
-from yakt.ops.init.journal import AUTHORITIES, LEDGER
-from yakt.ops.init.keys.key_copies import digest
+from yakt.ops.directory.layout import Layout, Rotation
+from yakt.ops.directory.logins import CA_FILE
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, GITIGNORE, LEDGER, Files
 
 DIGESTS_MAX = 100_000
 _IGNORED = (LEDGER.name, "*.roll")
@@ -54,17 +52,17 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
 
 def load(directory: Path) -> Ledger:
     """Raises ConfigError."""
-    return journal.load(directory / LEDGER, Ledger) or Ledger()
+    return disk.load(directory / LEDGER, Ledger) or Ledger()
 
 
 def store(directory: Path, ledger: Ledger) -> None:
     """Replace the ledger durably, if it has changed. A directory from YAKt 0.9.0 does not ignore it yet."""
     if not (directory / LEDGER).exists():
-        present = journal.read(directory / GITIGNORE) or ""
+        present = disk.read(directory / GITIGNORE) or ""
         lacking = "".join(f"{pattern}\n" for pattern in _IGNORED if pattern not in present.splitlines())
-        journal.replace(directory / GITIGNORE, lacking + present)
+        disk.replace(directory / GITIGNORE, lacking + present)
     if ledger != load(directory):
-        journal.replace(directory / LEDGER, journal.encode(ledger))
+        disk.replace(directory / LEDGER, disk.encode(ledger))
 
 
 def server_files(layout: Layout, files: Files) -> Files:
@@ -72,24 +70,6 @@ def server_files(layout: Layout, files: Files) -> Files:
     paths = [Path(node.host, path.name) for node in layout.nodes for path in NODE.files(node.id)]
     paths += [Path(broker.host, path.name) for broker in layout.brokers for path in BROKER.files(broker.id)]
     return {path: files[path] for path in paths if path in files}
-
-
-def check_task(ledger: Ledger, before: Layout, after: Layout, disk: Files, *, has_expired: bool) -> None:
-    """Raise ConfigError if a task would take an applied directory so far ahead that the hosts could not follow."""
-    if not ledger.is_applied:
-        return
-    if ledger.with_data.isdisjoint(node.id for node in after.nodes):
-        raise refusal(
-            "no node that has the metadata would be left: first let the new nodes join, with `yakt apply DIR`"
-        )
-
-    # With expired certificates, all servers stop and start together, so they need no stage in between.
-    is_next_stage = (before.rotation, after.rotation) in (("trust", "issue"), ("issue", "finish"), ("finish", "trust"))
-    if is_next_stage and not has_expired and ledger.stage != stage_of(before.rotation, disk):
-        raise refusal(
-            f"not all hosts are known to have the files of --rotate-ca {before.rotation}: first run `yakt apply DIR` "
-            "until it says that all hosts match"
-        )
 
 
 def format_authorities(files: Files) -> str:
@@ -105,31 +85,3 @@ def format_authorities(files: Files) -> str:
 def stage_of(rotation: Rotation, files: Files) -> str:
     """A name for the directory's stage that no other rotation has."""
     return f"{rotation}-{digest(format_authorities(files))}"
-
-
-def check_authorities(files: Files) -> None:
-    """Raise ConfigError if the keys are from another stage than the files that git carries."""
-    recorded = files.get(AUTHORITIES, "").split()
-    present = format_authorities(files).split()
-    if recorded and present and recorded != present:
-        raise refusal(
-            f"{ADMIN_DIRECTORY}/{CA_FILE} is from another stage of a rotation than {AUTHORITIES}, so its keys could "
-            "bring an old CA back. Git carries no keys: copy the whole directory from where the CA was rotated. If "
-            f"you have changed the CAs in this copy, by hand or with YAKt 0.9.0, delete {AUTHORITIES}"
-        )
-
-
-def check_unrecorded_rotation(rotation: Rotation, files: Files) -> None:
-    """Raise ConfigError if git has brought the news of a rotation by YAKt 0.9.0, which has recorded no digests."""
-    if rotation != "finish" or AUTHORITIES in files:
-        return
-    trusted = pem.certificates(files.get(Path(ADMIN_DIRECTORY, CA_FILE), ""))
-    old = pem.certificates(files.get(Path(ADMIN_DIRECTORY, OLD_CA), ""))
-
-    # Without its ca.pem, the administrator's directory has no CA to bring back, and only a rotation can go on.
-    if trusted and (not old or not set(old).isdisjoint(trusted)):
-        raise refusal(
-            f"the CA was rotated, but {ADMIN_DIRECTORY}/{OLD_CA} is missing or still trusted, so this copy's keys "
-            "could bring the old CA back. Git carries no keys: copy the whole directory from where the CA was "
-            f"rotated. If that was here, create the empty file {AUTHORITIES}"
-        )

@@ -9,13 +9,13 @@ The administrator's directory keeps all certificates in the layout of `yakt cert
 """
 
 import re
-import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Literal, TypeAlias
 
 from yakt.ops import certs
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, Layout, Server
+from yakt.ops.directory.layout import Layout
+from yakt.ops.directory.paths import ADMIN_DIRECTORY
 
 ADMIN = "admin"
 PROMETHEUS = "prometheus"
@@ -37,15 +37,6 @@ Access: TypeAlias = Literal["normal", "nodes only", "expired"]
 """Whether the administrator can reach the running brokers. With "nodes only", they do not trust the login's CA yet."""
 
 
-def first_certificates(layout: Layout) -> dict[str, str]:
-    """The files of a new CA and of all first logins, by name. Raises ConfigError."""
-    with tempfile.TemporaryDirectory() as name:
-        scratch = Path(name)
-        certs.make_authority(scratch)
-        certs.make_certificates(scratch, _hosts_by_id(layout.nodes), [PROMETHEUS], cluster_id=layout.cluster_id)
-        return _add_key_stores(scratch, layout.brokers, [ADMIN])
-
-
 def hosts_by_login(layout: Layout) -> dict[str, list[str]]:
     """The logins that the cluster needs. Only servers have hosts."""
     hosts = {f"node{node.id}": [node.host] for node in layout.nodes}
@@ -60,17 +51,3 @@ def keys_in(files: Mapping[Path, str]) -> dict[str, str]:
         for path, text in files.items()
         if path.parts[0] == ADMIN_DIRECTORY and path.suffix in (".pem", ".key", ".password")
     }
-
-
-def _add_key_stores(scratch: Path, brokers: Sequence[Server], users: Sequence[str]) -> dict[str, str]:
-    """Create the certificates of Java programs, and return all files of the directory."""
-    owners = certs.make_certificates(scratch, {}, users, brokers=_hosts_by_id(brokers))
-    files = {path.name: path.read_text(encoding="utf-8") for path in sorted(scratch.iterdir())}
-    # Kafka reads a certificate and its key from one file. A renewal leaves the key in it.
-    for owner in owners:
-        files[f"{owner}.pem"] += files[f"{owner}.key"]
-    return files
-
-
-def _hosts_by_id(servers: Sequence[Server]) -> dict[int, list[str]]:
-    return {server.id: [server.host] for server in servers}

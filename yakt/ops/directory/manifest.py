@@ -13,19 +13,9 @@ import tomli
 from yakt.errors import ConfigError
 from yakt.metadata.recommended import Setting
 from yakt.ops.directory.formats import decoded, toml_key, toml_lines, toml_table
-from yakt.ops.directory.layout import (
-    ADMIN_DIRECTORY,
-    Layout,
-    Rotation,
-    Server,
-    checked,
-    parse_servers,
-    plan_cluster,
-    refusal,
-)
+from yakt.ops.directory.layout import Layout, Rotation, Server, checked, parse_servers, plan_cluster, refusal
+from yakt.ops.directory.paths import MANIFEST
 
-MANIFEST_FILE = "init.toml"
-MANIFEST = Path(ADMIN_DIRECTORY, MANIFEST_FILE)
 IF_LOST = "copy the hosts' files into directories that are named after the hosts, and run --rotate-ca trust"
 
 _COMMENT = re.compile(r"""(#.*)|"(?:[^"\\\n]|\\.)*"|'[^'\n]*'""")

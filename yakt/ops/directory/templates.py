@@ -1,41 +1,20 @@
-"""The files of each node, broker and client. They have only the settings that differ from the defaults."""
+"""The unedited files of each node, broker and client. They have only the settings that differ from the defaults."""
 
 from collections.abc import Mapping, Sequence
 from importlib import resources
 from pathlib import Path
-from typing import TypeAlias
 
 from yakt.config.settings import ControllerConfig
 from yakt.metadata import recommended
 from yakt.metadata.recommended import Setting
 from yakt.net.address import Address
+from yakt.ops.directory import merging
 from yakt.ops.directory.formats import as_json, java_properties, librdkafka_properties, shell_exports, toml_table
-from yakt.ops.directory.layout import (
-    ADMIN_DIRECTORY,
-    BROKER_PORT,
-    CLIENTS_DIRECTORY,
-    NODE_PORTS,
-    Layout,
-    Server,
-    addresses,
-)
+from yakt.ops.directory.installation import BROKER, CLIENT_CONFIG, NODE, PROMETHEUS_CONFIG
+from yakt.ops.directory.layout import BROKER_PORT, NODE_PORTS, Layout, Server, addresses
 from yakt.ops.directory.logins import ADMIN, CA_FILE, PRINCIPAL_RULES, PROMETHEUS, SUPER_USERS
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, CLIENTS_DIRECTORY, UNIT_FILE
 
-Files: TypeAlias = dict[Path, str]
-"""Texts by their path within the cluster's directory."""
-
-# Where the files are installed, unless the cluster is local. The systemd unit has the first two paths too.
-NODE_CONFIG = Path("/etc/yakt")
-NODE_STATE = Path("/var/lib/yakt")
-BROKER_CONFIG = Path("/etc/kafka")
-BROKER_STATE = Path("/var/lib/kafka")
-CLIENT_CONFIG = Path("/etc/kafka-clients")
-PROMETHEUS_CONFIG = Path("/etc/prometheus/yakt")
-
-UNIT_FILE = "yakt.service"
-ALERTS_FILE = "alerts.yml"
-BROKER_LOGIN = Path(ADMIN_DIRECTORY, "rotation", "broker.properties")
-GITIGNORE = Path(".gitignore")
 IGNORED = """\
 # These files have keys, passwords or a server's data. Kafka's .pem files contain their keys.
 *.key
@@ -59,12 +38,12 @@ _WHY_RULES = "All brokers share one principal, so a new broker needs no change h
 _WHY_SUPER_USERS = "The administrator and the brokers need no ACLs."
 
 
-def in_directory(directory: str, texts: Mapping[str, str]) -> Files:
+def in_directory(directory: str, texts: Mapping[str, str]) -> dict[Path, str]:
     """Put files into a subdirectory."""
     return {Path(directory, name): text for name, text in texts.items()}
 
 
-def settings_files(layout: Layout, nodes: Sequence[Server] = ()) -> Files:
+def settings_files(layout: Layout, nodes: Sequence[Server] = ()) -> dict[Path, str]:
     """All files without keys. `nodes` are those that get files, if they are not the layout's."""
     files = _admin_files(layout)
     for node in nodes or layout.nodes:
@@ -91,7 +70,7 @@ def _packaged(name: str) -> str:
 
 
 def _data_directory(layout: Layout, node: Server) -> Path:
-    return layout.place(node.host, NODE_STATE) / "data" / f"node{node.id}"
+    return layout.place(node.host, NODE.state) / "data" / f"node{node.id}"
 
 
 def _unit(data: Path) -> str:
@@ -100,7 +79,7 @@ def _unit(data: Path) -> str:
 
 
 def _node_toml(layout: Layout, node: Server) -> str:
-    config = layout.place(node.host, NODE_CONFIG)
+    config = layout.place(node.host, NODE.config)
     data = _data_directory(layout, node)
     tls = [
         Setting("certificate", f"{config}/node{node.id}.pem", "All ports use TLS, and the nodes verify each other."),
@@ -150,7 +129,7 @@ def _listener_table(layout: Layout, node: Server, name: str) -> str:
 
 def server_properties(layout: Layout, broker: Server) -> str:
     """A broker's file without any edits."""
-    data = layout.place(broker.host, BROKER_STATE) / "data" / f"broker{broker.id}"
+    data = layout.place(broker.host, BROKER.state) / "data" / f"broker{broker.id}"
     identity = [Setting("process.roles", "broker"), Setting("node.id", broker.id), Setting("log.dirs", str(data))]
     if broker.rack:
         identity.append(Setting("broker.rack", broker.rack, "The replicas of a partition are spread over the racks."))
@@ -167,7 +146,7 @@ def server_properties(layout: Layout, broker: Server) -> str:
     ]
     security = [
         Setting("listener.security.protocol.map", "CLIENTS:SSL,CONTROLLER:SSL", "All connections use TLS."),
-        *_java_stores(layout.place(broker.host, BROKER_CONFIG), f"broker{broker.id}"),
+        *_java_stores(layout.place(broker.host, BROKER.config), f"broker{broker.id}"),
         *recommended.BROKER_ACCESS,
         Setting("ssl.principal.mapping.rules", PRINCIPAL_RULES, _WHY_RULES),
         Setting("super.users", ";".join(SUPER_USERS), _WHY_SUPER_USERS),
@@ -177,7 +156,7 @@ def server_properties(layout: Layout, broker: Server) -> str:
     return "\n".join([heading, *map(java_properties, (identity, network, security, replication))])
 
 
-def _admin_files(layout: Layout) -> Files:
+def _admin_files(layout: Layout) -> dict[Path, str]:
     """The files for the administrator's tools, which stay where they are written, and Prometheus' job."""
     directory = layout.directory / ADMIN_DIRECTORY
     variables = [
@@ -224,7 +203,7 @@ scrape_configs:
 """
 
 
-def _client_files(layout: Layout, name: str) -> Files:
+def _client_files(layout: Layout, name: str) -> dict[Path, str]:
     """An application's login, for Java and for librdkafka."""
     subdirectory = f"{CLIENTS_DIRECTORY}/{name}"
     directory = layout.place(subdirectory, CLIENT_CONFIG / name)
@@ -260,3 +239,12 @@ def _java_stores(directory: Path, owner: str) -> list[Setting]:
         Setting("ssl.truststore.type", "PEM"),
         Setting("ssl.truststore.location", f"{directory}/{CA_FILE}"),
     ]
+
+
+def named_directory(path: Path, text: str) -> Path | None:
+    """The cluster's directory, as a file names it. That is its former place if the user has moved it."""
+    ending = f"/{path.parent}/{CA_FILE}"
+    named = map(str, merging.values(path, text).values())
+    return next(
+        (Path(value.removesuffix(ending)) for value in named if value.startswith("/") and value.endswith(ending)), None
+    )

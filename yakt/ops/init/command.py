@@ -12,11 +12,12 @@ from yakt.config.arguments import directory_path
 from yakt.config.example import new_cluster_id
 from yakt.metadata.kafka_releases import NEWEST_RELEASE
 from yakt.ops.certs import AUTHORITY_DAYS, DAYS
-from yakt.ops.directory import logins, templates
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, Layout, plan_cluster, refusal
-from yakt.ops.directory.manifest import MANIFEST, format_manifest
+from yakt.ops.directory import disk, logins, templates
+from yakt.ops.directory.layout import Layout, plan_cluster, refusal
+from yakt.ops.directory.manifest import format_manifest
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, GITIGNORE, JOURNAL, MANIFEST, RECORD
 from yakt.ops.init import journal
-from yakt.ops.init.keys.keyring import new_password
+from yakt.ops.init.keys.first_keys import first_certificates, new_password
 from yakt.ops.init.running import run_plan, run_task
 from yakt.ops.init.steps import first_steps
 from yakt.ops.init.tasks import Task
@@ -99,28 +100,28 @@ def _create_cluster(directory: Path, arguments: argparse.Namespace) -> None:
     guide = first_steps.Guide(layout, shlex.join(find_program()), arguments.directory)
     to_do = "\n\n".join(map(str, guide.for_cluster()))
 
-    def journal_of(files: templates.Files) -> journal.Journal:
+    def journal_of(files: dict[Path, str]) -> journal.Journal:
         return journal.Journal(
             task, to_do, list(first_steps.warnings(layout)), {str(path): (None, text) for path, text in files.items()}
         )
 
     if not directory.exists():
         # A new directory appears with all its files, so its journal only keeps the steps until they are printed.
-        write_files(directory, {journal.JOURNAL: journal.encode(journal_of({}))} | _first_files(layout))
+        write_files(directory, {JOURNAL: disk.encode(journal_of({}))} | _first_files(layout))
     run_plan(directory, task, lambda: journal_of(_first_files(layout)))
 
 
-def _first_files(layout: Layout) -> templates.Files:
+def _first_files(layout: Layout) -> dict[Path, str]:
     directory = layout.directory
-    if not journal.is_unused(directory):
+    if not disk.is_unused(directory):
         advice = "choose another directory, or change its cluster with an option such as --update or --add-brokers"
         raise refusal(f"{directory} is not empty: {advice}")
 
-    keys = logins.first_certificates(layout) | {logins.PAGE_PASSWORD: new_password()}
-    derived = {templates.GITIGNORE: templates.IGNORED} | templates.settings_files(layout)
+    keys = first_certificates(layout) | {logins.PAGE_PASSWORD: new_password()}
+    derived = {GITIGNORE: templates.IGNORED} | templates.settings_files(layout)
     files = derived | templates.in_directory(ADMIN_DIRECTORY, keys)
     files |= {path: keys[path.name] for path in templates.key_places(layout)}
-    files[journal.RECORD] = journal.encode(journal.Record({str(path): text for path, text in derived.items()}))
+    files[RECORD] = disk.encode(journal.Record({str(path): text for path, text in derived.items()}))
     files[MANIFEST] = format_manifest(layout)
     return files
 

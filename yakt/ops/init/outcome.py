@@ -7,7 +7,8 @@ import attrs
 
 from yakt.ops.directory.broker_moves import Move
 from yakt.ops.directory.layout import Layout, Server
-from yakt.ops.directory.templates import Files
+from yakt.ops.directory.paths import Files
+from yakt.ops.directory.reading import ClusterDirectory
 from yakt.ops.init.tasks import Task
 
 
@@ -16,18 +17,27 @@ class Change:
     """The effect of a task on a directory. `disk` has the files before it, and `files` those after it."""
 
     task: Task
-    before: Layout
+    directory: ClusterDirectory
     after: Layout
-    disk: Files
-    derived: Files
+    derived: dict[Path, str] = attrs.Factory(lambda self: dict(self.directory.unedited), takes_self=True)
     """The settings files without the user's edits: the base of the next merge."""
-    files: Files = attrs.Factory(dict)
+    files: dict[Path, str] = attrs.Factory(dict)
     settings: dict[Path, set[str]] = attrs.Factory(dict)
     """The keys that have changed in each settings file."""
     hand_edits: list[str] = attrs.Factory(list)
     warnings: list[str] = attrs.Factory(list)
-    moves: Sequence[Move] = ()
-    """The brokers that change their hosts. Both layouts have the new ones."""
+
+    @property
+    def before(self) -> Layout:
+        return self.directory.layout
+
+    @property
+    def disk(self) -> Files:
+        return self.directory.files
+
+    @property
+    def moves(self) -> Sequence[Move]:
+        return self.directory.moves
 
     @property
     def changed(self) -> list[Path]:

@@ -10,7 +10,6 @@ import msgspec
 from yakt.ops.certs import DAYS
 from yakt.ops.directory import pem
 from yakt.ops.directory.layout import (
-    ADMIN_DIRECTORY,
     FIRST_BROKER_ID,
     Layout,
     Rotation,
@@ -20,9 +19,11 @@ from yakt.ops.directory.layout import (
     plan_brokers,
     refusal,
 )
+from yakt.ops.directory.ledger import stage_of
 from yakt.ops.directory.logins import ADMIN, PROMETHEUS, SERVER_LOGIN
-from yakt.ops.directory.recovery.adoption import used_ids
-from yakt.ops.directory.templates import Files
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, Files
+from yakt.ops.directory.reading import ClusterDirectory
+from yakt.ops.directory.server_files import used_ids
 
 _LATER_NODE_ID = 9001
 """When the ids below the brokers' are used up, nodes continue far above any broker that was added by hand."""
@@ -156,3 +157,23 @@ def _check_stage(last: Rotation, stage: Rotation) -> None:
     following = {"trust": "issue", "issue": "finish"}.get(last, "trust")
     if stage not in ("trust", last, following):
         raise refusal(f"--rotate-ca {stage} would skip a stage: run --rotate-ca {following}, and follow its steps")
+
+
+def check_hosts_can_follow(directory: ClusterDirectory, after: Layout, *, has_expired: bool) -> None:
+    """Raise ConfigError if a task would take an applied directory so far ahead that the hosts could not follow."""
+    before = directory.layout
+    ledger = directory.ledger
+    if not ledger.is_applied:
+        return
+    if ledger.with_data.isdisjoint(node.id for node in after.nodes):
+        raise refusal(
+            "no node that has the metadata would be left: first let the new nodes join, with `yakt apply DIR`"
+        )
+
+    # With expired certificates, all servers stop and start together, so they need no stage in between.
+    is_next_stage = (before.rotation, after.rotation) in (("trust", "issue"), ("issue", "finish"), ("finish", "trust"))
+    if is_next_stage and not has_expired and ledger.stage != stage_of(before.rotation, directory.files):
+        raise refusal(
+            f"not all hosts are known to have the files of --rotate-ca {before.rotation}: first run `yakt apply DIR` "
+            "until it says that all hosts match"
+        )

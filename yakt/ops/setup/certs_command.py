@@ -12,12 +12,18 @@ from yakt.config.file import read_text
 from yakt.errors import ConfigError
 from yakt.net.pem_files import certificates_in
 from yakt.ops import certs
-from yakt.ops.directory import ledger
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, Layout, Rotation
+from yakt.ops.directory import disk
+from yakt.ops.directory.layout import Layout, Rotation
 from yakt.ops.directory.logins import CA_FILE, NEW_CA, OLD_CA
-from yakt.ops.directory.manifest import MANIFEST, MANIFEST_FILE, parse_manifest
-from yakt.ops.directory.recovery.old_backups import check_age
-from yakt.ops.init import journal
+from yakt.ops.directory.manifest import parse_manifest
+from yakt.ops.directory.paths import (
+    ADMIN_DIRECTORY,
+    AUTHORITIES,
+    CLIENTS_DIRECTORY,
+    JOURNAL,
+    MANIFEST,
+)
+from yakt.ops.directory.recovery import old_backups
 from yakt.ops.init.running import run_task, warn
 from yakt.ops.init.tasks import Task
 
@@ -32,7 +38,7 @@ def run(arguments: argparse.Namespace) -> int:
     directory: Path = arguments.directory
     certs.check_days(arguments.days)
     admin = directory if directory.name == ADMIN_DIRECTORY else Path(os.path.realpath(directory))
-    is_from_init = admin.name == ADMIN_DIRECTORY and os.path.exists(admin / MANIFEST_FILE)
+    is_from_init = admin.name == ADMIN_DIRECTORY and os.path.exists(admin / MANIFEST.name)
     if is_from_init and arguments.action == "renew":
         return _renew(admin.parent, arguments)
     if _has_expired(directory):
@@ -43,14 +49,14 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _renew(cluster: Path, arguments: argparse.Namespace) -> int:
-    was_interrupted = (cluster / journal.JOURNAL).exists()
+    was_interrupted = (cluster / JOURNAL).exists()
     try:
         done = run_task(cluster, Task("--renew", days=arguments.days), is_lenient=True)
     except ConfigError as exc:
-        if was_interrupted or (cluster / journal.JOURNAL).exists() or _has_expired(arguments.directory):
+        if was_interrupted or (cluster / JOURNAL).exists() or _has_expired(arguments.directory):
             raise
         # This command needs no more than the CA, so it works without a usable init.toml.
-        with journal.locked(cluster):
+        with disk.locked(cluster):
             _check_keys_are_current(cluster)
             certs.run(arguments)
         warn([f"The hosts' directories still have the old certificates. {' '.join(exc.problems)}. Then use --update."])
@@ -76,7 +82,7 @@ def _add(cluster: Path, arguments: argparse.Namespace) -> int:
         run_task(cluster, Task("--update", days=arguments.days, aliases=aliases), is_lenient=True)
         if not (arguments.nodes or arguments.broker or arguments.user):
             return DONE
-    with journal.locked(cluster):
+    with disk.locked(cluster):
         certs.run(arguments)
     advise(
         "`yakt init` renews and rotates these certificates too. Its options --add-nodes, --add-brokers and "
@@ -96,17 +102,17 @@ def _check_keys_are_current(cluster: Path) -> None:
 
     # Another user may own a host's directory. The others, and the digests, still tell of a rotation.
     files = {}
-    for path in (*own, *copies, journal.AUTHORITIES, MANIFEST):
+    for path in (*own, *copies, AUTHORITIES, MANIFEST):
         with suppress(OSError):
-            if (text := journal.read(cluster / path)) is not None:
+            if (text := disk.read(cluster / path)) is not None:
                 files[path] = text
 
     rotation: Rotation = "none"
     with suppress(ConfigError):
         rotation = parse_manifest(cluster.absolute(), files.get(MANIFEST))[0].rotation
-    check_age(cluster.absolute(), files, copies, rotation)
-    ledger.check_authorities(files)
-    ledger.check_unrecorded_rotation(rotation, files)
+    old_backups.check_age(cluster.absolute(), files, copies, rotation)
+    old_backups.check_authorities(files)
+    old_backups.check_unrecorded_rotation(rotation, files)
 
 
 def _take_listed_nodes(layout: Layout, arguments: argparse.Namespace) -> dict[str, list[str]]:

@@ -3,7 +3,6 @@
 YAKt 0.8.0 recorded no addition, and its users moved and removed nodes by hand. It may also run again after a rollback.
 """
 
-import re
 from collections import Counter
 from collections.abc import Collection, Iterator
 from contextlib import suppress
@@ -11,28 +10,17 @@ from pathlib import Path
 
 import attrs
 
-from yakt.config.file import parse_config
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
-from yakt.ops.directory import merging
-from yakt.ops.directory.formats import decoded
-from yakt.ops.directory.layout import (
-    ADMIN_DIRECTORY,
-    CLIENTS_DIRECTORY,
-    NODE_PORTS,
-    Layout,
-    Server,
-    checked,
-    parse_servers,
-    refusal,
-)
-from yakt.ops.directory.manifest import IF_LOST, MANIFEST, format_manifest, parse_manifest
-from yakt.ops.directory.templates import Files
+from yakt.ops.directory.layout import NODE_PORTS, Layout, Server, checked, parse_servers, refusal
+from yakt.ops.directory.manifest import IF_LOST, format_manifest, parse_manifest
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, MANIFEST, Files
+from yakt.ops.directory.server_files import brokers_with_files, node_configs, removed_node_ids
 
 
 def adopt(layout: Layout, disk: Files, *, is_current: bool, moving_ids: Collection[int] = ()) -> Layout:
     """The layout with all that the files show. `is_current`: the layout has recorded every move and removal."""
-    removed_ids = layout.removed_ids | _removed_ids(disk)
+    removed_ids = layout.removed_ids | removed_node_ids(disk)
     # An `init.toml` from a backup lists the nodes that have been removed since.
     nodes = tuple(node for node in layout.nodes if node.id not in removed_ids)
     layout = attrs.evolve(layout, nodes=nodes, removed_ids=removed_ids, clients=_clients(disk))
@@ -49,7 +37,7 @@ def adopt(layout: Layout, disk: Files, *, is_current: bool, moving_ids: Collecti
             layout = checked(attrs.evolve(layout, nodes=(*layout.nodes, node)), "nodes")
     if not layout.nodes:
         raise refusal(f"{layout.directory / MANIFEST} lists only nodes that were removed: correct it")
-    for broker in sorted(set(_brokers(disk)) - set(layout.brokers)):
+    for broker in sorted(set(brokers_with_files(disk)) - set(layout.brokers)):
         with suppress(ConfigError):
             layout = checked(attrs.evolve(layout, brokers=(*layout.brokers, broker)), "brokers")
     return _without_deleted_brokers(layout, disk, moving_ids)
@@ -58,7 +46,7 @@ def adopt(layout: Layout, disk: Files, *, is_current: bool, moving_ids: Collecti
 def rebuild_manifest(directory: Path, disk: Files) -> str:
     """The text of a lost `init.toml`, from the hosts' files. Raises ConfigError."""
     configs = [config for path, config in node_configs(disk).items() if path.name == "node.toml"]
-    brokers = tuple(sorted(_brokers(disk)))
+    brokers = tuple(sorted(brokers_with_files(disk)))
     nodes = tuple(sorted({node for config in configs for node in _voters(config)}))
     if not nodes or not brokers or len({config.cluster.id for config in configs}) > 1:
         raise refusal(f"{directory} has neither {MANIFEST} nor the nodes and brokers of one cluster: {IF_LOST}")
@@ -67,39 +55,6 @@ def rebuild_manifest(directory: Path, disk: Files) -> str:
     text = format_manifest(Layout(directory, cluster.id, cluster.release_version, nodes, brokers, first_brokers))
     parse_manifest(directory, text)
     return text
-
-
-def node_configs(disk: Files) -> dict[Path, Config]:
-    """The valid files of nodes that have not been removed."""
-    removed = _removed_ids(disk)
-    configs = {}
-    for path, text in disk.items():
-        if path.match("node*.toml"):
-            with suppress(ConfigError, ValueError):
-                configs[path] = parse_config(decoded(text), str(path))
-    return {path: config for path, config in configs.items() if config.node.id not in removed}
-
-
-def used_ids(layout: Layout, disk: Files) -> tuple[set[int], set[int]]:
-    """The ids that nodes have or had, and those of brokers. A certificate or a file is enough to reserve an id."""
-    nodes = {node.id for node in layout.nodes} | layout.removed_ids | _ids_in_names(disk, r"node([0-9]+)\.\w+")
-    for config in node_configs(disk).values():
-        nodes |= {config.node.id, *(voter.id for voter in config.cluster.voters)}
-    brokers = {broker.id for broker in (*layout.brokers, *_brokers(disk))} | _ids_in_names(disk, r"broker([0-9]+)\.\w+")
-    return nodes, brokers
-
-
-def removal_marker(node: Server) -> Path:
-    """A removed node keeps its files, since it may still run from them. This file tells that they no longer count."""
-    return Path(node.host, f"removed-node{node.id}")
-
-
-def _removed_ids(disk: Files) -> set[int]:
-    return _ids_in_names(disk, r"removed-node([0-9]+)")
-
-
-def _ids_in_names(disk: Files, pattern: str) -> set[int]:
-    return {int(found[1]) for path in disk if (found := re.fullmatch(pattern, path.name))}
 
 
 def _with_nodes_of_files(layout: Layout, configs: list[Config]) -> Layout:
@@ -121,14 +76,14 @@ def _with_nodes_of_files(layout: Layout, configs: list[Config]) -> Layout:
 
 def _with_broker_ids_of_files(layout: Layout, disk: Files) -> Layout:
     """The list of 0.8.0 has no ids, and its user may have edited it. So a broker's own file decides."""
-    ids = {broker.host: broker.id for broker in _brokers(disk)}
+    ids = {broker.host: broker.id for broker in brokers_with_files(disk)}
     brokers = tuple(
         broker._replace(id=ids.get(broker.host, broker.id))
         for broker in layout.brokers
         if broker.host in ids or broker.id not in ids.values()
     )
     try:
-        return checked(attrs.evolve(layout, brokers=brokers or tuple(_brokers(disk))), "brokers")
+        return checked(attrs.evolve(layout, brokers=brokers or tuple(brokers_with_files(disk))), "brokers")
     except ConfigError:
         return layout
 
@@ -151,16 +106,6 @@ def _voters(config: Config) -> Iterator[Server]:
         if voter.address.port == NODE_PORTS["peer"]:
             with suppress(ConfigError):
                 yield from parse_servers("voters", voter.address.host, voter.id)
-
-
-def _brokers(disk: Files) -> Iterator[Server]:
-    for path, text in disk.items():
-        if path.match("*/server.properties"):
-            settings = merging.values(path, text)
-            rack = settings.get("broker.rack")
-            place = f"{path.parent}={rack}" if rack else str(path.parent)
-            with suppress(ConfigError, ValueError):
-                yield parse_servers("brokers", place, int(settings.get("node.id") or ""))[0]
 
 
 def _clients(disk: Files) -> tuple[str, ...]:

@@ -9,8 +9,8 @@ from yakt.ops.directory import broker_files
 from yakt.ops.directory.broker_moves import Move
 from yakt.ops.directory.layout import Layout
 from yakt.ops.directory.logins import hosts_by_login
-from yakt.ops.directory.recovery.adoption import node_configs
-from yakt.ops.directory.templates import Files
+from yakt.ops.directory.paths import Files
+from yakt.ops.directory.server_files import node_configs
 from yakt.ops.init.outcome import Change
 
 

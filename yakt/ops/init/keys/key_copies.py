@@ -1,13 +1,14 @@
 """Decides what the hosts' copies of certificates and keys become, and which replaced files must be kept. Pure."""
 
-import hashlib
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from yakt.ops.directory import pem
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, Layout
+from yakt.ops.directory.formats import digest
+from yakt.ops.directory.layout import Layout
 from yakt.ops.directory.logins import CA_FILE, OLD_CA, keys_in
-from yakt.ops.directory.templates import Files, key_places
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, Files
+from yakt.ops.directory.templates import key_places
 
 RETIRED = Path(ADMIN_DIRECTORY, "retired")
 
@@ -50,11 +51,6 @@ def only_keys(disk: Files, after: Files) -> Files:
 def retired_path(path: Path, text: str) -> Path:
     """Where a replaced file is kept. Different texts never get the same name."""
     return RETIRED / f"{digest(text)}-{path.name}"
-
-
-def digest(text: str) -> str:
-    """A short name for a text."""
-    return hashlib.sha256(text.encode(errors="surrogateescape")).hexdigest()[:16]
 
 
 def _login(path: Path, keys: Mapping[str, str], disk: Files) -> str:

@@ -1,7 +1,6 @@
 """Applies a task to the CA and the logins. `openssl` works on copies, so nothing here changes the cluster's files."""
 
 import re
-import secrets
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -16,7 +15,7 @@ from yakt.net.chain import format_time
 from yakt.ops import certs
 from yakt.ops.directory import pem
 from yakt.ops.directory.broker_moves import Move
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, Layout, Rotation, refusal
+from yakt.ops.directory.layout import Layout, Rotation, refusal
 from yakt.ops.directory.logins import (
     ADMIN,
     CA_FILE,
@@ -31,13 +30,14 @@ from yakt.ops.directory.logins import (
     SERVER_LOGIN,
     Access,
     hosts_by_login,
-    keys_in,
 )
-from yakt.ops.directory.manifest import MANIFEST
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, MANIFEST, Files
+from yakt.ops.directory.reading import ClusterDirectory
 from yakt.ops.directory.recovery.old_backups import ROTATE, check_age
-from yakt.ops.directory.templates import Files, key_places
+from yakt.ops.directory.templates import key_places
 from yakt.ops.init.keys import passphrases
 from yakt.ops.init.keys.advertised import advertised_hosts
+from yakt.ops.init.keys.first_keys import new_password
 from yakt.ops.init.tasks import Task
 
 
@@ -161,10 +161,10 @@ class Keyring:
         for name in sorted(names - {*renewed, *self.unusable}):
             self.warnings.append(f"{self._path(name)}.pem is not renewed: it is from another CA, or lacks its key.")
 
-    def note_expiry(self, disk: Files, stage: Rotation) -> None:
+    def note_expiry(self, former: Mapping[str, str], stage: Rotation) -> None:
         """Find out whether the brokers have lost their connections already."""
         # After a renewal by 0.8.0, the brokers may run with certificates that only the administrator's directory has.
-        stores = [disk.get(Path(ADMIN_DIRECTORY, f"broker{broker.id}.pem"), "") for broker in self.layout.brokers]
+        stores = [former.get(f"broker{broker.id}.pem", "") for broker in self.layout.brokers]
         authority = self.files.get(OLD_CA if stage == "issue" else CA_FILE, "")
         if _has_expired(authority) or all(map(_has_expired, stores)):
             self.access = "expired"
@@ -321,12 +321,10 @@ class Keyring:
                 raise refusal(problem.replace(scratch, str(self._path("")))) from None
 
 
-def apply_to_keys(
-    task: Task, before: Layout, after: Layout, disk: Files, *, is_lenient: bool, moves: Sequence[Move] = ()
-) -> Keyring:
+def apply_to_keys(task: Task, directory: ClusterDirectory, after: Layout, *, is_lenient: bool) -> Keyring:
     """The keys after the task. `is_lenient` turns an unusable login into a warning. Raises ConfigError."""
-    disk = disk | dict(_later_renewals(before, disk))
-    keyring = Keyring(after, keys_in(disk), task.days, copies=_copies_of_servers(after, disk, moves))
+    before, disk, moves = directory.layout, directory.files, directory.moves
+    keyring = Keyring(after, dict(directory.keys), task.days, copies=_copies_of_servers(after, disk, moves))
     check_age(after.directory, disk, [path for path in key_places(after) if path.name == CA_FILE], after.rotation)
 
     # Any task carries out a move, because the next run could no longer tell that there was one.
@@ -362,40 +360,16 @@ def apply_to_keys(
         keyring.renew()
     elif task.option == "--update":
         keyring.files.setdefault(PAGE_PASSWORD, new_password())
-    keyring.note_expiry(disk, task.stage)
+    keyring.note_expiry(directory.keys, task.stage)
     if keyring.access == "expired" and task.option not in ("--renew", "--rotate-ca"):
         keyring.warnings.append("The certificates have expired: renew them with --renew.")
     return keyring
-
-
-def new_password() -> str:
-    """The text of a file with a random password."""
-    return f"{secrets.token_hex(16)}\n"
 
 
 def _copies_of_servers(layout: Layout, disk: Files, moves: Sequence[Move]) -> dict[str, str]:
     paths = [*key_places(layout), *(Path(move.old.host, f"broker{move.old.id}.pem") for move in moves)]
     certificates = (path for path in paths if path.suffix == ".pem" and SERVER_LOGIN.fullmatch(path.stem))
     return {path.stem: disk[path] for path in certificates if path in disk}
-
-
-def _later_renewals(layout: Layout, disk: Files) -> Iterator[tuple[Path, str]]:
-    """Each certificate of a restored administrator's directory that has been renewed since, with the host's version."""
-    for copy in key_places(layout):
-        original = Path(ADMIN_DIRECTORY, copy.name)
-        own = pem.certificates(disk.get(original, ""))[:1]
-        copied = pem.certificates(disk.get(copy, ""))[:1]
-        if copy.name == CA_FILE or not own or not copied or own == copied:
-            continue
-        key = pem.keys(disk[copy]) or pem.keys(disk.get(copy.with_suffix(".key"), ""))
-        if key != pem.keys(disk.get(original.with_suffix(".key"), "")):
-            continue
-        old = certs.describe(own[0])
-        new = certs.describe(copied[0])
-        if old is None or new is None or (old.subject, old.issuer) != (new.subject, new.issuer):
-            continue
-        if new.begins_at >= old.begins_at and new.expires_at > old.expires_at:
-            yield original, disk[original].replace("\r", "").replace(own[0].strip(), copied[0].strip())
 
 
 def _has_expired(text: str) -> bool:

@@ -2,25 +2,22 @@
 
 import re
 from collections.abc import Collection, Iterator, Mapping
-from functools import cache
 from pathlib import Path
 
-import attrs
-
-from yakt.ops.directory import broker_files, broker_moves, merging, pem, templates
+from yakt.ops.directory import broker_files, merging, pem, templates
 from yakt.ops.directory.formats import as_json, decoded
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, Layout, Server
+from yakt.ops.directory.layout import Server
 from yakt.ops.directory.logins import CA_FILE, CA_KEY_FILE, keys_in
-from yakt.ops.directory.manifest import MANIFEST, rewrite_manifest
-from yakt.ops.directory.recovery.adoption import node_configs, removal_marker
-from yakt.ops.directory.templates import ALERTS_FILE, GITIGNORE, UNIT_FILE, Files, in_directory
+from yakt.ops.directory.manifest import rewrite_manifest
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, BROKER_LOGIN, GITIGNORE, MANIFEST, UNIT_FILE, Files
+from yakt.ops.directory.server_files import node_configs, removal_marker
+from yakt.ops.directory.templates import in_directory
 from yakt.ops.init.keys import key_copies
 from yakt.ops.init.outcome import Change
 from yakt.ops.init.settings import new_brokers, node_inheritance
 from yakt.ops.init.settings.node_inheritance import OtherNode, settings_in
 
 _CA_KEY = Path(ADMIN_DIRECTORY, CA_KEY_FILE)
-_UNIT_OF_0_8_0 = "758e8f4ccd481125"
 
 
 def derive(change: Change, keys: Mapping[str, str], unusable: Collection[str]) -> None:
@@ -51,7 +48,7 @@ def derive(change: Change, keys: Mapping[str, str], unusable: Collection[str]) -
     for node in change.added_nodes:
         _note_other_files_of_nodes(change, node)
     _derive_settings(change, wanted, arriving)
-    _warn_of_files_left_behind(change)
+    change.warnings += change.directory.corrections
     for node in change.removed_nodes:
         change.files[removal_marker(node)] = (
             f"Node {node.id} was removed. Once it has stopped, delete its other files.\n"
@@ -60,7 +57,7 @@ def derive(change: Change, keys: Mapping[str, str], unusable: Collection[str]) -
     _ignore_secrets(change)
     if change.task.stage == "trust":
         broker = min(change.after.brokers, key=lambda broker: f"broker{broker.id}" in unusable)
-        change.files[templates.BROKER_LOGIN] = templates.broker_login(change.after, broker)
+        change.files[BROKER_LOGIN] = templates.broker_login(change.after, broker)
     if change.task.stage == "finish":
         _warn_of_other_authorities(change)
     _warn_of_lost_passphrases(change)
@@ -75,34 +72,6 @@ def note_advertised_names(change: Change, logins: Collection[str]) -> None:
     for broker in change.after.brokers:
         if f"broker{broker.id}" in logins:
             change.settings.setdefault(broker_files.path_of(broker), set()).add("advertised.listeners")
-
-
-def assumed_bases(listed: Layout, adopted: Layout, disk: Files) -> Files:
-    """What 0.8.0 wrote into each file. It knew only the `listed` nodes, and the directory may have been elsewhere."""
-
-    @cache
-    def written_at(directory: Path) -> Files:
-        return templates.settings_files(
-            attrs.evolve(adopted, directory=directory, nodes=listed.first_nodes), adopted.nodes
-        )
-
-    bases = {}
-    for path in written_at(adopted.directory).keys() & disk.keys():
-        if path.name not in (UNIT_FILE, ALERTS_FILE):
-            text = written_at(_origin(path, disk[path]) or adopted.directory)[path]
-            bases[path] = text if ALERTS_FILE in disk[path] else re.sub(r"(?m)^rule_files: .*\n", "", text)
-        elif key_copies.digest(disk[path]) == _UNIT_OF_0_8_0:
-            bases[path] = disk[path]
-    return bases
-
-
-def _origin(path: Path, text: str) -> Path | None:
-    """The cluster's directory, as a file names it."""
-    ending = f"/{path.parent}/{CA_FILE}"
-    named = map(str, merging.values(path, text).values())
-    return next(
-        (Path(value.removesuffix(ending)) for value in named if value.startswith("/") and value.endswith(ending)), None
-    )
 
 
 def _derive_settings(change: Change, wanted: Files, arriving: Collection[Server]) -> None:
@@ -145,7 +114,7 @@ def _with_moved_paths(change: Change, path: Path, text: str) -> str:
     """A node's text in which all paths within the directory have moved with it, including those from the user."""
     if path.suffix != ".toml" or not change.after.is_local:
         return text
-    origins = (_origin(file, old) for file, old in change.disk.items() if file.name == "node.toml")
+    origins = (templates.named_directory(file, old) for file, old in change.disk.items() if file.name == "node.toml")
     if (origin := next(filter(None, origins), None)) is None:
         return text
     old, new = (as_json(f"{directory}/").removesuffix('"') for directory in (origin, change.after.directory))
@@ -239,12 +208,6 @@ def _ignore_secrets(change: Change) -> None:
     lacking = "".join(f"{line}\n" for line in templates.IGNORED.splitlines() if line not in offered)
     change.files[GITIGNORE] = lacking + present
     change.derived[GITIGNORE] = templates.IGNORED
-
-
-def _warn_of_files_left_behind(change: Change) -> None:
-    for broker, old_path in broker_moves.files_left_behind(change.after, change.files, change.derived):
-        advice = f"Copy its edits, such as the retention, into {broker_files.path_of(broker)}, and then delete it."
-        change.warnings.append(f"{old_path} is an earlier file of broker {broker.id}. {advice}")
 
 
 def _warn_of_other_nodes(change: Change) -> None:

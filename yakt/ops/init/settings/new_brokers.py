@@ -3,11 +3,12 @@
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from yakt.ops.directory import merging, pem, templates
+from yakt.ops.directory import broker_files, merging, pem, templates
 from yakt.ops.directory.broker_files import ADDRESS_KEYS, FILE, id_in, path_of, properties_in
-from yakt.ops.directory.broker_moves import Move, move_marker, with_new_host
-from yakt.ops.directory.layout import ADMIN_DIRECTORY, Server
+from yakt.ops.directory.broker_moves import Move, move_marker
+from yakt.ops.directory.layout import Server
 from yakt.ops.directory.logins import CA_FILE, OLD_CA
+from yakt.ops.directory.paths import ADMIN_DIRECTORY
 from yakt.ops.init.keys import key_copies
 from yakt.ops.init.outcome import Change
 from yakt.ops.init.settings.inheritance import Inheritance, OtherBroker, inherit
@@ -37,7 +38,7 @@ def _derive_moved_file(change: Change, move: Move) -> None:
     wanted = templates.server_properties(change.after, move.new)
     base = change.derived.get(path_of(move.old)) or templates.server_properties(change.before, move.old)
     text, kept_out = merging.merge(path, base, wanted, move.edited)
-    change.files[path] = with_new_host(move, text)
+    change.files[path] = _with_new_host(move, text)
     change.derived[path] = wanted
 
     # The user's own addresses and directories move with the broker.
@@ -128,3 +129,15 @@ def _add_authorities(change: Change, broker: Server, others: Sequence[Server]) -
         change.warnings.append(f"{path} also has the CAs that you have added to {paths[0]}.")
     if len(inherited) < len(further):
         change.hand_edits.append(f"Other brokers' hosts trust further CAs: add them to {path} if clients need them")
+
+
+def _with_new_host(move: Move, text: str) -> str:
+    """The file with the new host in all listeners that name the old one."""
+    properties = broker_files.properties_in(text)
+    for key in ADDRESS_KEYS:
+        if move.old.host in broker_files.hosts_in(properties.get(key, "")):
+            listeners = broker_files.with_hosts(
+                properties[key], lambda host: move.new.host if host == move.old.host else host
+            )
+            text = merging.with_property(text, key, listeners)
+    return text

@@ -9,7 +9,6 @@ from yakt.ops.directory import broker_files
 from yakt.ops.directory.broker_moves import Move
 from yakt.ops.directory.installation import BROKER
 from yakt.ops.directory.layout import Server
-from yakt.ops.directory.templates import BROKER_STATE
 from yakt.ops.init.outcome import Change
 from yakt.ops.init.steps.first_steps import (
     BROKER_FIREWALL,
@@ -108,7 +107,7 @@ def _bring_data_and_start(guide: Guide, change: Change, move: Move) -> Iterator[
 def _create_directories(change: Change, broker: Server) -> Iterator[Step]:
     """Kafka's user can create directories only below its own."""
     directories = broker_files.directories(_properties(change, broker))
-    elsewhere = [path for path in directories if not Path(BROKER_STATE, path).is_relative_to(BROKER_STATE)]
+    elsewhere = [path for path in directories if not Path(BROKER.state, path).is_relative_to(BROKER.state)]
     if elsewhere and not change.after.is_local:
         command = f"sudo install -d -o kafka {printable(shlex.join(elsewhere))}"
         yield Step(f"On {broker.host}, mount the volumes of the log directories, and run:", [command])

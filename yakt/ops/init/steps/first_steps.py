@@ -15,28 +15,12 @@ from yakt.metadata import recommended
 from yakt.metadata.printable import printable
 from yakt.ops.certs import DAYS
 from yakt.ops.directory import broker_files, installation, merging
-from yakt.ops.directory.installation import BROKER, EXTRAS, NODE
-from yakt.ops.directory.layout import (
-    ADMIN_DIRECTORY,
-    BROKER_PORT,
-    CLIENTS_DIRECTORY,
-    NODE_PORTS,
-    Layout,
-    Server,
-    addresses,
-)
+from yakt.ops.directory.installation import BROKER, CLIENT_CONFIG, EXTRAS, NODE, PROMETHEUS_CONFIG
+from yakt.ops.directory.layout import BROKER_PORT, NODE_PORTS, Layout, Server, addresses
 from yakt.ops.directory.logins import PAGE_PASSWORD, PAGE_USER
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, Files
 from yakt.ops.directory.reserve import create_reserves
-from yakt.ops.directory.templates import (
-    BROKER_CONFIG,
-    BROKER_STATE,
-    CLIENT_CONFIG,
-    NODE_CONFIG,
-    NODE_STATE,
-    PROMETHEUS_CONFIG,
-    Files,
-    settings_files,
-)
+from yakt.ops.directory.templates import settings_files
 
 WIDTH = 80
 PROMETHEUS_FILES = "prometheus.pem prometheus.key ca.pem alerts.yml"
@@ -210,7 +194,7 @@ class Guide:
                 f"sudo chmod -R a+rX {NODE.software}",
                 f"sudo {installation.LINK_PROGRAMS}",
                 f"sudo {installation.CREATE_NODE_USER}",
-                install("yakt", NODE_CONFIG, "node* ca.pem"),
+                install("yakt", NODE.config, "node* ca.pem"),
                 f"sudo install -m 644 {NODE.unit_file.name} {NODE.unit_file.parent}/",
                 *(records if are_joining else ()),
                 _reserve_for_nodes(nodes, files),
@@ -227,7 +211,7 @@ class Guide:
             return
 
         yield BROKER_FIREWALL
-        start = self.format_and_start(f"{BROKER_CONFIG}/server.properties")
+        start = self.format_and_start(f"{BROKER.config}/server.properties")
         yield Step(
             f"Start the brokers. {self.copy(brokers)}, and run this in it. The commands expect {kafka} in /opt/kafka, "
             "owned by the user kafka. The last command runs the broker in the foreground; if you have a service for "
@@ -286,20 +270,20 @@ def install(owner: str, directory: Path, files: str) -> str:
 def install_broker() -> list[str]:
     """The commands that give a host the files of its first broker."""
     return [
-        install("kafka", BROKER_CONFIG, "server.properties broker*.pem ca.pem"),
-        f"sudo install -d -o kafka {BROKER_STATE} && cd {BROKER_STATE}",
+        install("kafka", BROKER.config, "server.properties broker*.pem ca.pem"),
+        f"sudo install -d -o kafka {BROKER.state} && cd {BROKER.state}",
     ]
 
 
 def reserve_for_brokers(brokers: Sequence[Server], files: Files) -> str:
     """The command that creates the reserves on the host of any of these brokers."""
     properties = [broker_files.properties_in(files[broker_files.path_of(broker)]) for broker in brokers]
-    return _reserve([BROKER_STATE / path for of_broker in properties for path in broker_files.directories(of_broker)])
+    return _reserve([BROKER.state / path for of_broker in properties for path in broker_files.directories(of_broker)])
 
 
 def _reserve_for_nodes(nodes: Sequence[Server], files: Files) -> str:
     paths = [Path(node.host, "node.toml") for node in nodes]
-    return _reserve([NODE_STATE / str(merging.values(path, files[path]).get("node.data", "")) for path in paths])
+    return _reserve([NODE.state / str(merging.values(path, files[path]).get("node.data", "")) for path in paths])
 
 
 def _reserve(directories: Sequence[Path]) -> str:

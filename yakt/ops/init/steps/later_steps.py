@@ -15,28 +15,13 @@ import attrs
 from yakt.metadata import recommended
 from yakt.metadata.printable import printable
 from yakt.ops.directory import broker_files, logins, pem
-from yakt.ops.directory.installation import NEED_NO_RESTART, NODE
-from yakt.ops.directory.layout import (
-    ADMIN_DIRECTORY,
-    BROKER_PORT,
-    CLIENTS_DIRECTORY,
-    NODE_PORTS,
-    Layout,
-    Server,
-    addresses,
-)
+from yakt.ops.directory.formats import digest
+from yakt.ops.directory.installation import BROKER, CLIENT_CONFIG, NEED_NO_RESTART, NODE, PROMETHEUS_CONFIG
+from yakt.ops.directory.layout import BROKER_PORT, NODE_PORTS, Layout, Server, addresses
 from yakt.ops.directory.logins import CA_FILE, Access
-from yakt.ops.directory.recovery.adoption import node_configs
-from yakt.ops.directory.templates import (
-    ALERTS_FILE,
-    BROKER_CONFIG,
-    BROKER_LOGIN,
-    CLIENT_CONFIG,
-    NODE_CONFIG,
-    PROMETHEUS_CONFIG,
-    UNIT_FILE,
-)
-from yakt.ops.init.keys.key_copies import RETIRED, digest
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, BROKER_LOGIN, CLIENTS_DIRECTORY, UNIT_FILE
+from yakt.ops.directory.server_files import node_configs
+from yakt.ops.init.keys.key_copies import RETIRED
 from yakt.ops.init.outcome import Change
 from yakt.ops.init.steps import applied_steps, broker_steps
 from yakt.ops.init.steps.first_steps import PROMETHEUS_FILES, Guide, Step, install
@@ -188,9 +173,9 @@ class Rollout:
         restarting = [node for node in staying if self._settings(node.host, "node.toml") - NEED_NO_RESTART]
 
         if with_keys and not self._layout.is_local:
-            yield self._install(with_keys, install("yakt", NODE_CONFIG, "node*.pem node*.key ca.pem"))
+            yield self._install(with_keys, install("yakt", NODE.config, "node*.pem node*.key ca.pem"))
         if with_settings and not self._layout.is_local:
-            yield self._install_settings(with_settings, "yakt", NODE_CONFIG, "node.toml")
+            yield self._install_settings(with_settings, "yakt", NODE.config, "node.toml")
         for node in restarting:
             if self._layout.is_local:
                 yield Step(f"Stop node {node.id} on {node.host} with Ctrl-C, and start it again:", [self._serve(node)])
@@ -221,9 +206,9 @@ class Rollout:
         ]
         with_settings = [broker for broker in self._staying_brokers if self._settings(broker.host, "server.properties")]
         if with_keys and not self._layout.is_local:
-            yield self._install(with_keys, install("kafka", BROKER_CONFIG, "broker*.pem ca.pem"))
+            yield self._install(with_keys, install("kafka", BROKER.config, "broker*.pem ca.pem"))
         if with_settings and not self._layout.is_local:
-            yield self._install_settings(with_settings, "kafka", BROKER_CONFIG, "server.properties")
+            yield self._install_settings(with_settings, "kafka", BROKER.config, "server.properties")
         if brokers := sorted({*with_keys, *with_settings}):
             yield self._restart_brokers(brokers)
         if self.change.task.stage == "finish" and Path(ADMIN_DIRECTORY, logins.OLD_ADMIN) in self.change.files:
