@@ -281,9 +281,9 @@ def test_a_full_disk_leaves_nothing_and_a_crash_would_leave_no_half_cluster(monk
 def test_a_signal_waits_until_all_files_are_written(monkeypatch, tmp_path):
     seen = []
     monkeypatch.setattr(os, "fsync", lambda _: signal.raise_signal(signal.SIGTERM))
-    previous = signal.signal(signal.SIGTERM, lambda *_: seen.append(sorted(os.listdir())))
+    previous = signal.signal(signal.SIGTERM, lambda *_: seen.append(sorted(os.listdir("new"))))
     try:
-        write_files(tmp_path, {Path("a"): "", Path("b"): ""})
+        write_files(tmp_path / "new", {Path("a"): "", Path("b"): ""})
     finally:
         signal.signal(signal.SIGTERM, previous)
     assert seen == [["a", "b"]]

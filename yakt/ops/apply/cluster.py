@@ -23,7 +23,7 @@ from yakt.ops.apply.facts import Quorum, Registration, StoredDefaults, Voter
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.ports import NotYetError, StoppedError
 from yakt.ops.directory import broker_files, logins, pem
-from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.installation import NODE
 from yakt.ops.directory.layout import NODE_PORTS
 from yakt.ops.directory.reading import ClusterDirectory
 from yakt.ops.follow.quorum_rows import SILENT_MS
@@ -118,8 +118,7 @@ class LineCluster:
             raise NotYetError("it still accepts a key from the old CA")
 
     def try_old_key(self, broker: Server) -> None:
-        properties = broker_files.properties_in(self._goal.servers[broker].files[BROKER.settings])
-        address = Address(broker.host, broker_files.inter_broker_port(properties))
+        address = Address(broker.host, broker_files.inter_broker_port(self._goal.servers[broker].properties))
         # A listener that serves clients without any certificate says nothing about the CAs that it trusts.
         if (old_login := self._old_login()) and _is_served(address, old_login) and not _is_served(address, None):
             raise StoppedError(

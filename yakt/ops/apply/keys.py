@@ -8,7 +8,6 @@ from pathlib import Path
 from yakt.ops import certs
 from yakt.ops.apply.goal import Server, Setup
 from yakt.ops.directory import broker_files, pem
-from yakt.ops.directory.installation import BROKER
 from yakt.ops.directory.logins import CA_FILE, OLD_CA
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, Files
 
@@ -40,8 +39,7 @@ def key_problems(directory: Path, server: Server, setup: Setup, files: Files) ->
     if pem.is_foreign(text) or "ENCRYPTED" in text:
         return
 
-    properties = broker_files.properties_in(setup.files.get(BROKER.settings, ""))
-    advertised = filter(None, broker_files.hosts_in(broker_files.advertised_listeners(properties)))
+    advertised = filter(None, broker_files.hosts_in(broker_files.advertised_listeners(setup.properties)))
     try:
         for host in dict.fromkeys([server.host, *advertised]):
             _shake_hands(certificate, key, "".join(trusted), host)

@@ -14,7 +14,6 @@ from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.ports import StoppedError
 from yakt.ops.directory import broker_files, merging
 from yakt.ops.directory.formats import digest
-from yakt.ops.directory.installation import BROKER
 from yakt.ops.directory.layout import BROKER_PORT
 from yakt.ops.directory.logins import CA_FILE
 from yakt.ops.directory.paths import ADMIN_DIRECTORY
@@ -45,8 +44,7 @@ def broker_options(directory: ClusterDirectory, goal: Goal) -> Iterator[list[str
 
 def _at(goal: Goal, broker: Server) -> list[Address]:
     """A broker whose port is being changed still listens on the usual one."""
-    properties = broker_files.properties_in(goal.servers[broker].files[BROKER.settings])
-    ports = dict.fromkeys([broker_files.inter_broker_port(properties), BROKER_PORT])
+    ports = dict.fromkeys([broker_files.inter_broker_port(goal.servers[broker].properties), BROKER_PORT])
     return [Address(broker.host, port) for port in ports]
 
 

@@ -63,8 +63,7 @@ def for_server(goal: Goal, server: Server, run_id: str) -> str:
 def for_switch(goal: Goal, switch: Switch) -> str:
     """The variables that describe a switch."""
     wanted = goal.servers[switch.server]
-    listeners = broker_files.properties_in(wanted.files.get(BROKER.settings, "")).get("listeners", "")
-    port = re.search(r":([1-9][0-9]{0,4})\s*(,|$)", listeners)
+    port = re.search(r":([1-9][0-9]{0,4})\s*(,|$)", wanted.properties.get("listeners", ""))
     return _variables(
         {
             "ACTION": switch.action,
@@ -103,11 +102,10 @@ def check_command(goal: Goal, server: Server) -> str:
     """The command that checks the staged files."""
     if server.role == NODE:
         return "check_node"
-    files = goal.servers[server].files
-    properties = broker_files.properties_in(files[BROKER.settings])
-    stores = {path.strip() for key, path in properties.items() if key.endswith("store.location")}
+    wanted = goal.servers[server]
+    stores = {path.strip() for key, path in wanted.properties.items() if key.endswith("store.location")}
     plain_paths = {path for path in stores if path.startswith("/") and "${" not in path}
-    return shlex.join(["check_broker", *sorted(path for path in plain_paths if Path(path) not in files)])
+    return shlex.join(["check_broker", *sorted(path for path in plain_paths if Path(path) not in wanted.files)])
 
 
 def stage_file(name: str, owner: str, content: bytes) -> str:

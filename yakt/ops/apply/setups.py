@@ -6,7 +6,6 @@ import threading
 from collections.abc import Mapping
 from pathlib import Path
 
-import attrs
 import tomli
 
 from yakt.config.file import parse_config
@@ -28,15 +27,22 @@ _DESCRIBING = threading.Lock()
 def setup_of(role: Role, files: Mapping[Path, str]) -> Setup:
     """What cannot be read is left out. An installed file may be of another release, so it is not validated."""
     settings = files.get(role.settings, "")
-    server_id, directories = _of_node(settings) if role == NODE else _of_broker(settings)
     authorities = [_authority(text) for text in pem.certificates(files.get(role.config / CA_FILE, ""))]
-    setup = Setup(files=files, id=server_id, directories=directories, authorities=authorities)
     if role == NODE:
-        return attrs.evolve(setup, config=_config(settings))
+        node_id, data = _of_node(settings)
+        return Setup(files=files, id=node_id, directories=data, authorities=authorities, config=_config(settings))
 
+    properties = _as_kafka_reads(settings)
+    directories = filter(None, [properties.get("metadata.log.dir"), *broker_files.directories(properties)])
     in_files = {str(path): first_certificate(text) for path, text in files.items() if path.suffix == ".pem"}
-    certificates = {path: certificate for path, certificate in in_files.items() if certificate is not None}
-    return attrs.evolve(setup, properties=_as_kafka_reads(settings), certificates=certificates)
+    return Setup(
+        files=files,
+        id=broker_files.id_in(settings),
+        directories=list(dict.fromkeys(str(BROKER.state / path) for path in directories)),
+        authorities=authorities,
+        properties=properties,
+        certificates={path: certificate for path, certificate in in_files.items() if certificate is not None},
+    )
 
 
 def first_certificate(text: str) -> bytes | None:
@@ -71,12 +77,6 @@ def _of_node(text: str) -> tuple[int | None, list[str]]:
         return int(node["id"]), [str(NODE.state / node["data"])]
     except (ValueError, KeyError, TypeError, RecursionError):
         return None, []
-
-
-def _of_broker(text: str) -> tuple[int | None, list[str]]:
-    properties = broker_files.properties_in(text)
-    paths = filter(None, [properties.get("metadata.log.dir"), *broker_files.directories(properties)])
-    return broker_files.id_in(text), list(dict.fromkeys(str(BROKER.state / path) for path in paths))
 
 
 def _authority(certificate: str) -> Authority:

@@ -1,7 +1,7 @@
 """Turns a cluster's directory into a goal, and refuses files with which a server could not run."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from yakt.config.file import parse_config
@@ -67,7 +67,7 @@ def _problems(directory: Path, goal: Goal, server: Server, files: Files) -> Iter
     setup = goal.servers[server]
     settings = directory / server.host / server.role.settings.name
     try:
-        problems = list(_node_problems(goal, server) if server.role == NODE else _broker_problems(setup))
+        problems = list(_node_problems(goal, server) if server.role == NODE else _broker_problems(setup.properties))
     except ConfigError as exc:
         yield from exc.problems
         return
@@ -93,8 +93,7 @@ def _node_problems(goal: Goal, node: Server) -> Iterator[str]:
         yield f"`voters` lacks node {min(lacking)}, so the others could start a cluster without it: add that node"
 
 
-def _broker_problems(setup: Setup) -> Iterator[str]:
-    properties = broker_files.properties_in(setup.files[BROKER.settings])
+def _broker_problems(properties: Mapping[str, str]) -> Iterator[str]:
     if not properties.get("log.dirs", properties.get("log.dir")):
         yield "it has no log.dirs, so Kafka would store its records in /tmp: set that, and save the file as UTF-8"
     for path in broker_files.directories(properties):

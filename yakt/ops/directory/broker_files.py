@@ -25,6 +25,11 @@ def properties_in(text: str) -> dict[str, str]:
     return {key: value for key, value in merging.values(FILE, text).items() if value is not None}
 
 
+def properties_of(broker: Server, files: Mapping[Path, str]) -> dict[str, str]:
+    """The properties in the broker's file among those of a directory."""
+    return properties_in(files[path_of(broker)])
+
+
 def id_in(text: str) -> int | None:
     """The broker's id; None if the text has none."""
     properties = properties_in(text)

@@ -48,11 +48,6 @@ class _Manifest(msgspec.Struct):
 _KEYS = {"cluster": _Cluster.__struct_fields__, "current": _Current.__struct_fields__}
 
 
-def format_manifest(layout: Layout) -> str:
-    """The text of the file."""
-    return _format_manifest(layout, {})
-
-
 def rewrite_manifest(layout: Layout, text: str | None) -> tuple[str, list[str]]:
     """The text for this layout, with the user's keys and comments from `text`, and warnings of edits without effect.
 
@@ -62,13 +57,13 @@ def rewrite_manifest(layout: Layout, text: str | None) -> tuple[str, list[str]]:
         return format_manifest(layout), []
     present = decoded(text)
     document = tomli.loads(present)
-    wanted = _format_manifest(layout, document)
+    wanted = format_manifest(layout, document)
     comments = [f"{comment}\n" for comment in _COMMENT.findall(present) if comment not in wanted]
     own_comments = "".join(line for line in comments if not line.startswith(_COMMENTS_OF_0_8_0))
     return wanted + own_comments, [*_unknown_key_warnings(document), *_unlisted_host_warnings(document)]
 
 
-def _format_manifest(layout: Layout, document: Mapping[str, Any]) -> str:
+def format_manifest(layout: Layout, document: Mapping[str, Any] = {}) -> str:
     """The text of the file, with all keys of `document` that this release does not know."""
     cluster = [
         Setting("id", layout.cluster_id),

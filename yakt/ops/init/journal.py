@@ -9,7 +9,6 @@ import msgspec
 
 from yakt.ops.directory import disk
 from yakt.ops.directory.layout import refusal
-from yakt.ops.directory.paths import JOURNAL
 from yakt.ops.init.tasks import Task
 
 
@@ -28,11 +27,6 @@ class Journal(msgspec.Struct):
     steps: str
     warnings: list[str]
     writes: dict[str, tuple[str | None, str | None]]
-
-
-def commit(directory: Path, journal: Journal) -> None:
-    """Store the journal."""
-    disk.replace(directory / JOURNAL, disk.encode(journal))
 
 
 def apply(directory: Path, journal: Journal) -> None:

@@ -48,7 +48,7 @@ def run_plan(directory: Path, task: Task, plan: Callable[[], Journal]) -> Journa
                 print("\nThose were the steps of an interrupted run. The update follows.\n")
 
             planned = plan()
-            journal.commit(directory, planned)
+            disk.replace(directory / JOURNAL, disk.encode(planned))  # This commits the run.
             _finish(directory, planned)
             return planned
     except BrokenPipeError:

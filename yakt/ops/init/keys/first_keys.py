@@ -2,35 +2,28 @@
 
 import secrets
 import tempfile
-from collections.abc import Sequence
 from pathlib import Path
 
 from yakt.ops import certs
-from yakt.ops.directory.layout import Layout, Server
+from yakt.ops.directory.layout import Layout
 from yakt.ops.directory.logins import ADMIN, PROMETHEUS
 
 
 def first_certificates(layout: Layout) -> dict[str, str]:
     """The files of a new CA and of all first logins, by name. Raises ConfigError."""
+    nodes = {node.id: [node.host] for node in layout.nodes}
+    brokers = {broker.id: [broker.host] for broker in layout.brokers}
     with tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         certs.make_authority(scratch)
-        certs.make_certificates(scratch, _hosts_by_id(layout.nodes), [PROMETHEUS], cluster_id=layout.cluster_id)
-        return _add_key_stores(scratch, layout.brokers, [ADMIN])
+        certs.make_certificates(scratch, nodes, [PROMETHEUS], cluster_id=layout.cluster_id)
+        of_java_programs = certs.make_certificates(scratch, {}, [ADMIN], brokers=brokers)
+        files = {path.name: path.read_text(encoding="utf-8") for path in sorted(scratch.iterdir())}
 
-
-def _add_key_stores(scratch: Path, brokers: Sequence[Server], users: Sequence[str]) -> dict[str, str]:
-    """Create the certificates of Java programs, and return all files of the directory."""
-    owners = certs.make_certificates(scratch, {}, users, brokers=_hosts_by_id(brokers))
-    files = {path.name: path.read_text(encoding="utf-8") for path in sorted(scratch.iterdir())}
     # Kafka reads a certificate and its key from one file. A renewal leaves the key in it.
-    for owner in owners:
+    for owner in of_java_programs:
         files[f"{owner}.pem"] += files[f"{owner}.key"]
     return files
-
-
-def _hosts_by_id(servers: Sequence[Server]) -> dict[int, list[str]]:
-    return {server.id: [server.host] for server in servers}
 
 
 def new_password() -> str:

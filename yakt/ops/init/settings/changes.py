@@ -53,7 +53,8 @@ def derive(change: Change, keys: Mapping[str, str], unusable: Collection[str]) -
         change.files[removal_marker(node)] = (
             f"Node {node.id} was removed. Once it has stopped, delete its other files.\n"
         )
-    _record_layout(change)
+    change.files[MANIFEST], warnings = rewrite_manifest(change.after, change.disk.get(MANIFEST))
+    change.warnings += warnings
     _ignore_secrets(change)
     if change.task.stage == "trust":
         broker = min(change.after.brokers, key=lambda broker: f"broker{broker.id}" in unusable)
@@ -194,11 +195,6 @@ def _note_other_files_of_nodes(change: Change, node: Server) -> None:
         if any(map(pem.is_foreign, further)):
             change.hand_edits.append(f"{path} has further CAs: add them to {authorities} if clients need them")
             return
-
-
-def _record_layout(change: Change) -> None:
-    change.files[MANIFEST], warnings = rewrite_manifest(change.after, change.disk.get(MANIFEST))
-    change.warnings += warnings
 
 
 def _ignore_secrets(change: Change) -> None:

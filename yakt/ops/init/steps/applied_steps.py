@@ -33,7 +33,7 @@ def for_servers(guide: Guide, change: Change, access: Access) -> Iterator[Step]:
 
 def _for_moves(change: Change) -> Iterator[Step]:
     for move in change.moves:
-        properties = broker_files.properties_in(change.files[broker_files.path_of(move.new)])
+        properties = broker_files.properties_of(move.new, change.files)
         directories = printable(shlex.join(broker_files.directories(properties)))
         yield Step(
             f"Broker {move.new.id} moves from {move.old.host} to {move.new.host}, so point its other names there. If "

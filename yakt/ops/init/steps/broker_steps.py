@@ -67,7 +67,7 @@ def _stop_old_host(guide: Guide, move: Move) -> Iterator[Step]:
 
 
 def _prepare_new_host(guide: Guide, change: Change, move: Move) -> Iterator[Step]:
-    properties = _properties(change, move.new)
+    properties = broker_files.properties_of(move.new, change.files)
     hosts = {host for key in broker_files.ADDRESS_KEYS for host in broker_files.hosts_in(properties.get(key, ""))}
     if further := sorted(hosts - {"", move.new.host}):
         yield Step(
@@ -81,7 +81,7 @@ def _prepare_new_host(guide: Guide, change: Change, move: Move) -> Iterator[Step
 
 
 def _bring_data_and_start(guide: Guide, change: Change, move: Move) -> Iterator[Step]:
-    directories = shlex.join(broker_files.directories(_properties(change, move.new)))
+    directories = shlex.join(broker_files.directories(broker_files.properties_of(move.new, change.files)))
     if guide.layout.is_local:
         format_storage, start = guide.format_and_start(guide.path(*broker_files.path_of(move.new).parts), only_new=True)
         take_over = []
@@ -106,12 +106,8 @@ def _bring_data_and_start(guide: Guide, change: Change, move: Move) -> Iterator[
 
 def _create_directories(change: Change, broker: Server) -> Iterator[Step]:
     """Kafka's user can create directories only below its own."""
-    directories = broker_files.directories(_properties(change, broker))
+    directories = broker_files.directories(broker_files.properties_of(broker, change.files))
     elsewhere = [path for path in directories if not Path(BROKER.state, path).is_relative_to(BROKER.state)]
     if elsewhere and not change.after.is_local:
         command = f"sudo install -d -o kafka {printable(shlex.join(elsewhere))}"
         yield Step(f"On {broker.host}, mount the volumes of the log directories, and run:", [command])
-
-
-def _properties(change: Change, broker: Server) -> dict[str, str]:
-    return broker_files.properties_in(change.files[broker_files.path_of(broker)])

@@ -277,7 +277,7 @@ def install_broker() -> list[str]:
 
 def reserve_for_brokers(brokers: Sequence[Server], files: Files) -> str:
     """The command that creates the reserves on the host of any of these brokers."""
-    properties = [broker_files.properties_in(files[broker_files.path_of(broker)]) for broker in brokers]
+    properties = [broker_files.properties_of(broker, files) for broker in brokers]
     return _reserve([BROKER.state / path for of_broker in properties for path in broker_files.directories(of_broker)])
 
 

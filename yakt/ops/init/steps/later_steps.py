@@ -222,7 +222,7 @@ class Rollout:
 
         Only in TLS 1.2 does the handshake itself tell the client whether its certificate was accepted.
         """
-        properties = broker_files.properties_in(self.change.files[broker_files.path_of(broker)])
+        properties = broker_files.properties_of(broker, self.change.files)
         address = shlex.quote(addresses([broker], broker_files.inter_broker_port(properties)))
         new, old = (
             f"openssl s_client -tls1_2 -connect {address} -cert {self.guide.path(ADMIN_DIRECTORY, login)}"
