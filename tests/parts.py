@@ -52,6 +52,7 @@ PARTS = {
     "apply": (
         "tests/ops/apply/",
         "tests/lifecycle/test_apply.py",
+        "tests/lifecycle/test_first_screen.py",
         "tests/lifecycle/test_harmful_edits.py",
         "tests/lifecycle/test_kerberos.py",
         "tests/lifecycle/test_printed_steps.py",

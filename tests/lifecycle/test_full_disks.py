@@ -156,7 +156,8 @@ def put_back(cluster, case):
     operator.follow_manual(PAGE, "Remedies that delete nothing", shop=user, **{"1000000": "20000"})
     [create_reserves] = manual.scripts(PAGE, "The reserve")
     for host in BROKERS:
-        operator.type(create_reserves.replace("DIRECTORIES", f"{NODE_DATA[host]} {BROKER_DATA[host]}"), host)
+        directories = f"{NODE_DATA[host]} {BROKER_DATA[host]}"
+        operator.type(create_reserves.replace("HOST", host).replace("DIRECTORIES", directories))
 
     operator.follow_manual(PAGE, PUT_BACK)
     assert operator.follow_manual(PAGE, "8. Check the result, and start the mirrors").strip() == "restored"

@@ -1,11 +1,15 @@
 """Fixtures with a directory from `yakt init`."""
 
+import json
 import shutil
 from contextlib import chdir
 
 import pytest
 
 from tests.support.init_directories import CLUSTER, init
+from yakt.ops.directory.paths import RECORD, STEPS
+from yakt.ops.directory.reading import read
+from yakt.ops.init.running import saved_steps_of
 
 
 @pytest.fixture(scope="session")
@@ -32,3 +36,10 @@ def copy_cluster(source):
     for name in ("env", "client.properties", ".init-record"):
         path = CLUSTER / "admin" / name
         path.write_text(path.read_text().replace(str(source), str(CLUSTER.absolute())))
+
+    # The length of the path decides where the saved steps break their lines.
+    directory = read(CLUSTER.absolute())
+    record = json.loads(directory.files[RECORD])
+    record["derived"][str(STEPS)] = saved_steps_of(directory.layout, directory.files)
+    (CLUSTER / STEPS).write_text(record["derived"][str(STEPS)])
+    (CLUSTER / RECORD).write_text(json.dumps(record, indent=1, sort_keys=True))

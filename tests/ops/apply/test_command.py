@@ -148,4 +148,4 @@ def test_a_shell_ignores_banners_and_reports_each_kind_of_failure(ssh, script, w
 def test_shellcheck_accepts_the_scripts():
     if shutil.which("shellcheck") is None:
         pytest.skip("shellcheck is needed (Debian: apt-get install shellcheck)")
-    subprocess.run(["shellcheck", *Path(apply.__file__).parent.glob("scripts/*.sh")], check=True)
+    subprocess.run(["shellcheck", *Path(apply.__file__).parents[1].rglob("*.sh")], check=True)

@@ -1,4 +1,4 @@
-"""The command that creates the reserves, on small volumes in a mount namespace of its own."""
+"""The script that creates the reserves, on small volumes in a mount namespace of its own."""
 
 import os
 import shlex
@@ -8,10 +8,16 @@ import pytest
 from tests.machines import host
 from tests.support import manual
 from tests.support.init_directories import CLUSTER, edit, init
-from yakt.ops.directory.reserve import create_reserves
+from tests.support.releases import SOURCES
+from yakt.storage.format import RESERVE, UNFINISHED_RESERVE
 
 pytestmark = pytest.mark.external
 MIB = 1 << 20
+SCRIPT = SOURCES / "tools/create-reserves.sh"
+
+
+def create_reserves(directories, script=SCRIPT):
+    return shlex.join(["sh", str(script), *directories])
 
 
 @pytest.fixture
@@ -76,9 +82,18 @@ def test_paths_stay_text(files_after):
     assert files_after(mount, create_reserves([f"{name}/data", name])) == {f"{name}/yakt-reserve": MIB}
 
 
-def test_the_manual_has_the_same_command():
-    [script] = manual.scripts("full-disks.md", "The reserve")
-    assert script.splitlines()[1] == f"sudo {create_reserves(['DIRECTORIES'])}"
+def test_the_manuals_command_runs_the_script_from_standard_input(files_after):
+    [command] = manual.scripts("full-disks.md", "The reserve")
+    on_host = command.removeprefix("ssh HOST sudo ").replace("cluster/HOST", str(SCRIPT.parent))
+    assert files_after(on_host.replace("DIRECTORIES", "a b")) == {f"a/{RESERVE}": MIB, f"b/{RESERVE}": 2 * MIB}
+
+
+def test_the_script_has_the_names_that_nodes_ignore_in_their_directories():
+    assert f"RESERVE={RESERVE}\nUNFINISHED={UNFINISHED_RESERVE}\n" in SCRIPT.read_text()
+
+
+def test_a_run_without_directories_says_what_to_give():
+    assert "log directories as arguments" in host.run("sh", SCRIPT, check=False)
 
 
 @pytest.mark.usefixtures("in_cluster")
@@ -86,10 +101,12 @@ def test_added_and_moved_servers_get_reserves_for_their_own_directories():
     for name in ("n1", "b2", "b3"):
         with open(CLUSTER / name / "server.properties", "a") as file:
             file.write("log.dirs=/my disk,relative\n")
-    for_broker = create_reserves(["/my disk", "/var/lib/kafka/relative"])
+    for_broker = create_reserves(["/my disk", "/var/lib/kafka/relative"], SCRIPT.name)
 
     added = init("--add-brokers b4")
     assert added.index(for_broker) < added.index("kafka-server-start") < added.index("check --bootstrap-server n1:")
     edit("admin/init.toml", "13@b3", "13@b5")
     assert for_broker in init("--update")
-    assert create_reserves(["/var/lib/yakt/data/node4"]) in init("--move-node n3 n4")
+    assert create_reserves(["/var/lib/yakt/data/node4"], SCRIPT.name) in init("--move-node n3 n4")
+    for name in ("b4", "b5", "n4"):
+        assert (CLUSTER / name / SCRIPT.name).read_text() == SCRIPT.read_text()

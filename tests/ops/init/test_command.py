@@ -84,8 +84,9 @@ def test_nodes_and_brokers_get_the_recommended_configuration(cluster):
 
 
 def test_a_host_gets_only_its_own_keys_and_nobody_else_can_read_them(written):
-    assert sorted(os.listdir(written / "b2")) == ["broker12.pem", "ca.pem", "server.properties"]
-    assert set(os.listdir(written / "n2.example")) == {"ca.pem", "node.toml", "node2.key", "node2.pem", "yakt.service"}
+    assert sorted(os.listdir(written / "b2")) == ["broker12.pem", "ca.pem", "create-reserves.sh", "server.properties"]
+    of_node = {"ca.pem", "create-reserves.sh", "node.toml", "node2.key", "node2.pem", "yakt.service"}
+    assert set(os.listdir(written / "n2.example")) == of_node
     assert [path for path in written.rglob("*") if path.stat().st_mode & 0o077] == []
 
 
@@ -158,7 +159,7 @@ def test_only_the_administrator_and_brokers_are_super_users_and_only_nodes_are_p
 def test_racks_and_paths_stay_text_in_every_file(tmp_path, capsys):
     directory = tmp_path / ODD_TEXT
     assert init(directory, hosts=f"127.0.0.1={ODD_TEXT}", brokers=f"127.0.0.2={ODD_TEXT}") == 0
-    [login] = [line for line in capsys.readouterr().out.splitlines() if line.startswith("    . ")]
+    [login] = {line for line in capsys.readouterr().out.splitlines() if line.startswith("    . ")}
     assert subprocess.check_output(["sh", "-c", f"{login}; printenv YAKT_KEY"], text=True) == (
         f"{directory}/admin/admin.key\n"
     )
@@ -244,7 +245,7 @@ def test_additions_get_new_ids_and_never_replace_a_file(cluster, capsys):
     assert main(["init", "cluster", "--add-brokers=b5=b"]) == 0
     assert [properties(cluster / host / "server.properties")["node.id"] for host in ("b4", "b5")] == ["14", "15"]
     extended = everything()
-    assert {path.name for path in first if first[path] != extended[path]} == {"init.toml", ".init-record"}
+    assert {path.name for path in first if first[path] != extended[path]} == {"init.toml", ".init-record", "STEPS.txt"}
     for repeated in ("--add-brokers=b6=a,b4=a", "--add-clients=bank,shop"):
         assert main(["init", "cluster", repeated]) == 1
         assert "already exists" in capsys.readouterr().err

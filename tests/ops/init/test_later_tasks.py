@@ -75,7 +75,7 @@ def test_a_broker_whose_files_were_deleted_is_forgotten():
     init("--add-brokers b4")
     shutil.rmtree(CLUSTER / "b4")
     assert "broker 15 on b4" in init("--add-brokers b4")
-    assert len(files(CLUSTER / "b4")) == 3
+    assert len(files(CLUSTER / "b4")) == 4
     shutil.rmtree(CLUSTER / "b4")
     (ADMIN / "broker15.pem").unlink()
     assert "b4" not in init("--move-node n3 n4").split("roll")[0]

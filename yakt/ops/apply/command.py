@@ -31,7 +31,7 @@ from yakt.ops.apply.wheels import Wheels, read_wheels
 from yakt.ops.brokers import read_command
 from yakt.ops.directory import disk, ledger
 from yakt.ops.directory.logins import CA_FILE
-from yakt.ops.directory.paths import JOURNAL
+from yakt.ops.directory.paths import JOURNAL, STEPS
 from yakt.ops.directory.reading import ClusterDirectory, read
 from yakt.ops.roll.command import parse_seconds
 
@@ -184,6 +184,7 @@ class _Run:
         if has_work and not self._arguments.yes and not _is_confirmed():
             raise StoppedError("the plan was not confirmed")
 
+        is_first_start = plan.is_new_cluster
         try:
             self._roller.forget_other_rolls()
             plan = self._rollout.carry_out(plan)
@@ -193,6 +194,9 @@ class _Run:
             _complain("interrupted. A server that is being switched will start again. To resume, repeat the command.")
             raise
         self._check(plan)
+        if is_first_start and STEPS in self._directory.files:
+            steps = self._arguments.directory / STEPS
+            self._progress.say(f'Go on in {steps}, at "Back on this machine".')
         return self._conclude(plan)
 
     def _show(self, plan: Plan) -> bool:
@@ -206,7 +210,8 @@ class _Run:
             self._progress.say(line)
         for line in report.lockouts(plan, self._directory.layout.rotation, self._directory.other_logins):
             self._progress.say(line)
-        for warning in report.warnings(plan):
+        corrections = (correction.text for correction in self._directory.corrections)
+        for warning in (*corrections, *report.warnings(plan)):
             _complain(f"warning: {warning}")
         return plan.has_work or has_roll
 

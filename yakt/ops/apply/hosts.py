@@ -20,7 +20,7 @@ from yakt.ops.apply.ports import StoppedError
 from yakt.ops.apply.setups import setup_of
 from yakt.ops.apply.ssh import FACT, SSH, RootShell, ShellError
 from yakt.ops.apply.wheels import Wheels
-from yakt.ops.directory import broker_files, reserve
+from yakt.ops.directory import broker_files
 from yakt.ops.directory.installation import Role
 
 PARALLEL_MAX = 64
@@ -105,7 +105,7 @@ class SshHosts:
 
     def create_reserves(self, servers: Sequence[Server]) -> None:
         def create(server: Server) -> None:
-            if said := self._run(server, reserve.create_reserves(self._goal.servers[server].directories)).strip():
+            if said := self._run(server, script_input.reserve_command(self._goal, server)).strip():
                 complain(printable(f"yakt: warning: {server}: {said}"))
 
         self._in_parallel(create, servers)

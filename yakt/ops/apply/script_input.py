@@ -13,6 +13,8 @@ from yakt.ops.apply.plan import Switch
 from yakt.ops.directory import broker_files, installation
 from yakt.ops.directory.formats import decoded
 from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.paths import RESERVE_SCRIPT
+from yakt.ops.directory.templates import reserve_script
 
 RUN = Path("/run/yakt-apply")
 
@@ -106,6 +108,11 @@ def check_command(goal: Goal, server: Server) -> str:
     stores = {path.strip() for key, path in wanted.properties.items() if key.endswith("store.location")}
     plain_paths = {path for path in stores if path.startswith("/") and "${" not in path}
     return shlex.join(["check_broker", *sorted(path for path in plain_paths if Path(path) not in wanted.files)])
+
+
+def reserve_command(goal: Goal, server: Server) -> str:
+    """The command that gives the server's volumes their reserves, with the script that the printed steps run too."""
+    return shlex.join(["sh", "-c", reserve_script(), RESERVE_SCRIPT, *goal.servers[server].directories])
 
 
 def stage_file(name: str, owner: str, content: bytes) -> str:

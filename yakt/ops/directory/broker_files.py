@@ -27,7 +27,7 @@ def properties_in(text: str) -> dict[str, str]:
 
 def properties_of(broker: Server, files: Mapping[Path, str]) -> dict[str, str]:
     """The properties in the broker's file among those of a directory."""
-    return properties_in(files[path_of(broker)])
+    return properties_in(files.get(path_of(broker), ""))
 
 
 def id_in(text: str) -> int | None:

@@ -13,14 +13,23 @@ import msgspec
 
 from yakt.client.output import complain
 from yakt.ops.directory.layout import refusal
-from yakt.ops.directory.paths import ADMIN_DIRECTORY, AUTHORITIES, CLIENTS_DIRECTORY, LEDGER, RECORD, Files
+from yakt.ops.directory.paths import (
+    ADMIN_DIRECTORY,
+    AUTHORITIES,
+    CLIENTS_DIRECTORY,
+    LEDGER,
+    RECORD,
+    RESERVE_SCRIPT,
+    STEPS,
+    Files,
+)
 from yakt.storage.files import sync_path
 
 _UNFINISHED = ".init-unfinished"
 _PLACES = ("*", "*/*", f"{CLIENTS_DIRECTORY}/*/*", f"{ADMIN_DIRECTORY}/rotation/*")
 _NAMES = (
     "*.pem", "*.key", "*.password", "*.toml", "*.properties", "*.yml", "*.service", "*.new", "env", ".gitignore",
-    "removed-node*", "moved-broker*", RECORD.name, LEDGER.name, AUTHORITIES.name,
+    "removed-node*", "moved-broker*", RECORD.name, LEDGER.name, AUTHORITIES.name, STEPS.name, RESERVE_SCRIPT,
 )  # fmt: skip
 _FILE_BYTES_MAX = 64 << 20
 _Stored = TypeVar("_Stored")

@@ -48,10 +48,10 @@ class _Manifest(msgspec.Struct):
 _KEYS = {"cluster": _Cluster.__struct_fields__, "current": _Current.__struct_fields__}
 
 
-def rewrite_manifest(layout: Layout, text: str | None) -> tuple[str, list[str]]:
+def rewrite_manifest(layout: Layout, text: str | None, *, was_corrected: bool = False) -> tuple[str, list[str]]:
     """The text for this layout, with the user's keys and comments from `text`, and warnings of edits without effect.
 
-    `parse_manifest` has accepted `text`.
+    `parse_manifest` has accepted `text`. If its lists `was_corrected`, they do not tell what `hosts` should have been.
     """
     if text is None:
         return format_manifest(layout), []
@@ -60,7 +60,8 @@ def rewrite_manifest(layout: Layout, text: str | None) -> tuple[str, list[str]]:
     wanted = format_manifest(layout, document)
     comments = [f"{comment}\n" for comment in _COMMENT.findall(present) if comment not in wanted]
     own_comments = "".join(line for line in comments if not line.startswith(_COMMENTS_OF_0_8_0))
-    return wanted + own_comments, [*_unknown_key_warnings(document), *_unlisted_host_warnings(document)]
+    of_hosts = _edited_hosts_warnings(layout, document, was_corrected=was_corrected)
+    return wanted + own_comments, [*_unknown_key_warnings(document), *of_hosts]
 
 
 def format_manifest(layout: Layout, document: Mapping[str, Any] = {}) -> str:
@@ -123,16 +124,24 @@ def _is_similar(written: str, known: str) -> bool:
     return SequenceMatcher(None, written.lower(), known).ratio() >= _SIMILARITY_MIN
 
 
-def _unlisted_host_warnings(document: Mapping[str, Any]) -> Iterator[str]:
-    """`hosts` looks like the place to add a node, but each run derives it from `nodes`."""
+def _edited_hosts_warnings(layout: Layout, document: Mapping[str, Any], *, was_corrected: bool) -> Iterator[str]:
+    """`hosts` looks like the place to add or remove a node, but each run derives it from `nodes`."""
     if "current" not in document:
         return
-    listed = {node.host for node in _servers("nodes", document["current"]["nodes"])}
+    listed = attrs.evolve(layout, nodes=_servers("nodes", document["current"]["nodes"]))
+    known = {node.host for node in (*listed.nodes, *layout.nodes)}
     named = [node.host for node in parse_servers("hosts", document["cluster"]["hosts"], 0)]
-    if unlisted := ", ".join(host for host in named if host not in listed):
+    if unlisted := ", ".join(host for host in named if host not in known):
         yield (
             f"`hosts` in {MANIFEST} named {unlisted}, which `nodes` does not list, so `hosts` was written anew. "
             "To add or replace a node, use --add-nodes or --move-node."
+        )
+
+    lacking = ",".join(node.host for node in listed.first_nodes if node.host not in named and node in layout.nodes)
+    if lacking and not unlisted and not was_corrected:
+        yield (
+            f"`hosts` in {MANIFEST} lacked {lacking}, which `nodes` lists, so `hosts` was written anew. To remove a "
+            f"node, run `yakt init DIR --remove-nodes {lacking}`."
         )
 
 

@@ -12,6 +12,7 @@ CLIENTS_DIRECTORY = "clients"
 """Every other directory is named after a host."""
 
 GITIGNORE = Path(".gitignore")
+STEPS = Path("STEPS.txt")
 MANIFEST = Path(ADMIN_DIRECTORY, "init.toml")
 JOURNAL = Path(ADMIN_DIRECTORY, ".init-journal")
 RECORD = Path(ADMIN_DIRECTORY, ".init-record")
@@ -20,3 +21,4 @@ AUTHORITIES = Path(ADMIN_DIRECTORY, ".authorities")
 BROKER_LOGIN = Path(ADMIN_DIRECTORY, "rotation", "broker.properties")
 UNIT_FILE = "yakt.service"
 ALERTS_FILE = "alerts.yml"
+RESERVE_SCRIPT = "create-reserves.sh"

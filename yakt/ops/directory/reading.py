@@ -11,7 +11,8 @@ from yakt.ops.directory.broker_moves import Move
 from yakt.ops.directory.layout import Layout, refusal
 from yakt.ops.directory.manifest import parse_manifest
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, BROKER_LOGIN, CLIENTS_DIRECTORY, MANIFEST, RECORD, Files
-from yakt.ops.directory.recovery import adoption, old_backups, old_records
+from yakt.ops.directory.recovery import adoption, corrections, old_backups, old_records
+from yakt.ops.directory.recovery.corrections import Correction
 from yakt.ops.directory.server_files import node_configs
 
 
@@ -30,7 +31,7 @@ class ClusterDirectory:
     keys: Mapping[str, str] = attrs.field(repr=False)
     """The administrator's certificates, keys and passwords, by their path in that directory."""
     ledger: ledger.Ledger
-    corrections: Sequence[str]
+    corrections: Sequence[Correction]
     """What the user must be told about `recovery`'s work."""
 
     @property
@@ -83,10 +84,10 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
     if recorded and not is_current:
         raise refusal(f"{path / MANIFEST} is damaged: it has lost the table [current]; restore it from a backup")
 
-    listed = old_records.with_finished_moves(listed, files, recorded)
+    moved = old_records.with_finished_moves(listed, files, recorded)
     unedited = old_records.without_left_hosts(recorded, files)
-    moves = broker_moves.find_moves(listed, files, unedited) if is_current else []
-    layout = adoption.adopt(listed, files, is_current=is_current, moving_ids={move.new.id for move in moves})
+    moves = broker_moves.find_moves(moved, files, unedited) if is_current else []
+    layout = adoption.adopt(moved, files, recorded, is_current=is_current, moving_ids={move.new.id for move in moves})
     unedited = old_records.written_by_0_8_0(listed, broker_moves.before_moves(layout, moves), files) | unedited
 
     return ClusterDirectory(
@@ -97,7 +98,11 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
         keys=old_backups.with_later_renewals(layout, files),
         # The hosts may still have the files from before the user's first edit.
         ledger=ledger.load(path).with_texts(recorded.values()),
-        corrections=list(old_records.files_left_behind(layout, moves, files, unedited)),
+        corrections=[
+            *corrections.of_nodes(listed, layout, files, recorded),
+            *corrections.of_brokers(listed, layout),
+            *old_records.files_left_behind(layout, moves, files, unedited),
+        ],
     )
 
 

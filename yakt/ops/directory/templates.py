@@ -1,6 +1,7 @@
 """The unedited files of each node, broker and client. They have only the settings that differ from the defaults."""
 
 from collections.abc import Mapping, Sequence
+from functools import cache
 from importlib import resources
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from yakt.ops.directory.formats import as_json, java_properties, librdkafka_prop
 from yakt.ops.directory.installation import BROKER, CLIENT_CONFIG, NODE, PROMETHEUS_CONFIG
 from yakt.ops.directory.layout import BROKER_PORT, NODE_PORTS, Layout, Server, addresses
 from yakt.ops.directory.logins import ADMIN, CA_FILE, PRINCIPAL_RULES, PROMETHEUS, SUPER_USERS
-from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, CLIENTS_DIRECTORY, UNIT_FILE
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, CLIENTS_DIRECTORY, RESERVE_SCRIPT, UNIT_FILE
 
 IGNORED = """\
 # These files have keys, passwords or a server's data. Kafka's .pem files contain their keys.
@@ -63,6 +64,12 @@ def key_places(layout: Layout) -> list[Path]:
     paths += [Path(broker.host, f"broker{broker.id}.pem") for broker in layout.brokers]
     paths += [Path(CLIENTS_DIRECTORY, name, f"{name}.pem") for name in layout.clients]
     return [*paths, *dict.fromkeys(path.with_name(CA_FILE) for path in paths)]
+
+
+@cache
+def reserve_script() -> str:
+    """The text of the script that creates the reserves for full disks."""
+    return resources.files("yakt.ops.directory").joinpath(RESERVE_SCRIPT).read_text("utf-8")
 
 
 def _packaged(name: str) -> str:

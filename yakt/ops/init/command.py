@@ -3,6 +3,7 @@
 import argparse
 import os
 import shlex
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,11 +16,14 @@ from yakt.ops.certs import AUTHORITY_DAYS, DAYS
 from yakt.ops.directory import disk, logins, templates
 from yakt.ops.directory.layout import Layout, plan_cluster, refusal
 from yakt.ops.directory.manifest import format_manifest
-from yakt.ops.directory.paths import ADMIN_DIRECTORY, GITIGNORE, JOURNAL, MANIFEST, RECORD
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, GITIGNORE, JOURNAL, MANIFEST, RECORD, STEPS
 from yakt.ops.init import journal
 from yakt.ops.init.keys.first_keys import first_certificates, new_password
-from yakt.ops.init.running import run_plan, run_task
+from yakt.ops.init.running import run_plan, run_task, saved_steps_of
+from yakt.ops.init.settings.generated import reserve_scripts
 from yakt.ops.init.steps import first_steps
+from yakt.ops.init.steps.first_steps import Guide, Step, as_text
+from yakt.ops.init.steps.saved_steps import first_screen
 from yakt.ops.init.tasks import Task
 from yakt.ops.init.writing import write_files
 
@@ -97,8 +101,13 @@ def _create_cluster(directory: Path, arguments: argparse.Namespace) -> None:
     brokers = ",".join(arguments.brokers)
     layout = plan_cluster(directory, new_cluster_id(), arguments.release_version, hosts, brokers)
     task = Task("--hosts", new_nodes=hosts, brokers=brokers, release_version=arguments.release_version)
-    guide = first_steps.Guide(layout, shlex.join(find_program()), arguments.directory)
-    to_do = "\n\n".join(map(str, guide.for_cluster()))
+    guide = Guide(layout, shlex.join(find_program()), arguments.directory, templates.settings_files(layout))
+    if sys.stdout.isatty():
+        to_do = as_text(first_screen(guide))
+    else:
+        to_do = as_text(
+            [Step(f"{guide.directory} now has the files of the cluster {layout.cluster_id}"), *guide.for_cluster()]
+        )
 
     def journal_of(files: dict[Path, str]) -> journal.Journal:
         return journal.Journal(
@@ -119,6 +128,8 @@ def _first_files(layout: Layout) -> dict[Path, str]:
 
     keys = first_certificates(layout) | {logins.PAGE_PASSWORD: new_password()}
     derived = {GITIGNORE: templates.IGNORED} | templates.settings_files(layout)
+    derived |= reserve_scripts(layout, [*layout.nodes, *layout.brokers])
+    derived[STEPS] = saved_steps_of(layout, derived)
     files = derived | templates.in_directory(ADMIN_DIRECTORY, keys)
     files |= {path: keys[path.name] for path in templates.key_places(layout)}
     files[RECORD] = disk.encode(journal.Record({str(path): text for path, text in derived.items()}))

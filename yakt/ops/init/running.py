@@ -10,7 +10,7 @@ from yakt.client.output import complain
 from yakt.metadata.printable import printable
 from yakt.ops.directory import broker_moves, disk, ledger
 from yakt.ops.directory.layout import Layout, refusal
-from yakt.ops.directory.paths import AUTHORITIES, JOURNAL, LEDGER, RECORD
+from yakt.ops.directory.paths import AUTHORITIES, JOURNAL, LEDGER, RECORD, Files
 from yakt.ops.directory.reading import ClusterDirectory, read
 from yakt.ops.directory.recovery import old_backups
 from yakt.ops.init import journal
@@ -18,9 +18,10 @@ from yakt.ops.init.journal import Journal, Record
 from yakt.ops.init.keys.advertised import advertised_by_new_servers
 from yakt.ops.init.keys.keyring import Keyring, apply_to_keys
 from yakt.ops.init.outcome import Change
-from yakt.ops.init.settings import changes
-from yakt.ops.init.steps.first_steps import Guide, quorum_warnings, wrapped
+from yakt.ops.init.settings import changes, generated
+from yakt.ops.init.steps.first_steps import Guide, as_text, quorum_warnings, wrapped
 from yakt.ops.init.steps.later_steps import Rollout
+from yakt.ops.init.steps.saved_steps import saved_text
 from yakt.ops.init.tasks import Task, apply_task, check_hosts_can_follow, overlap_warnings
 
 
@@ -85,10 +86,11 @@ def _plan(path: Path, typed: Path, task: Task, *, is_lenient: bool) -> Journal:
     old_backups.check_unrecorded_rotation(directory.layout.rotation, directory.files)
     check_hosts_can_follow(directory, after, has_expired=keyring.access == "expired")
     change = _derive(task, directory, after, keyring)
+    generated.add_steps_and_scripts(change, saved_steps_of(after, change.files))
 
-    guide = Guide(after, shlex.join(find_program()), typed)
+    guide = Guide(after, shlex.join(find_program()), typed, change.files)
     rollout = Rollout(guide, change, keyring.access, directory.ledger.is_applied, _new_edits(directory, last_run))
-    steps = "\n\n".join(map(str, rollout.steps()))
+    steps = as_text(rollout.steps())
 
     derived = {str(file): text for file, text in change.derived.items()}
     if change.changed or derived != last_run.derived:
@@ -96,6 +98,13 @@ def _plan(path: Path, typed: Path, task: Task, *, is_lenient: bool) -> Journal:
         _record_for_apply(change)
     writes = {str(file): (change.disk.get(file), change.files.get(file)) for file in change.changed}
     return Journal(task, steps, [*keyring.warnings, *_warnings(change)], writes)
+
+
+def saved_steps_of(layout: Layout, files: Files) -> str:
+    """The text of `STEPS.txt`. It does not depend on the working directory, nor on how the user has typed the paths."""
+    program, *arguments = find_program()
+    words = [os.path.abspath(program) if "/" in program else program, *arguments]
+    return saved_text(Guide(layout, shlex.join(words), layout.directory, files))
 
 
 def _derive(task: Task, directory: ClusterDirectory, after: Layout, keyring: Keyring) -> Change:
@@ -112,6 +121,9 @@ def _derive(task: Task, directory: ClusterDirectory, after: Layout, keyring: Key
 
 def _warnings(change: Change) -> Iterator[str]:
     after = change.after
+    # The task may be the very command that a correction advises.
+    changed_hosts = {server.host for server in (*change.added_nodes, *change.removed_nodes, *change.added_brokers)}
+    yield from (correction.text for correction in change.directory.corrections if correction.host not in changed_hosts)
     yield from change.warnings
     yield from overlap_warnings(after, change.disk)
     if change.task.changes_nodes:

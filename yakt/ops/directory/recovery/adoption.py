@@ -12,13 +12,16 @@ import attrs
 
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
+from yakt.ops.directory.broker_moves import hosts_by_id
 from yakt.ops.directory.layout import NODE_PORTS, Layout, Server, checked, parse_servers, refusal
 from yakt.ops.directory.manifest import IF_LOST, format_manifest, parse_manifest
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, MANIFEST, Files
 from yakt.ops.directory.server_files import brokers_with_files, node_configs, removed_node_ids
 
 
-def adopt(layout: Layout, disk: Files, *, is_current: bool, moving_ids: Collection[int] = ()) -> Layout:
+def adopt(
+    layout: Layout, disk: Files, recorded: Files, *, is_current: bool, moving_ids: Collection[int] = ()
+) -> Layout:
     """The layout with all that the files show. `is_current`: the layout has recorded every move and removal."""
     removed_ids = layout.removed_ids | removed_node_ids(disk)
     # An `init.toml` from a backup lists the nodes that have been removed since.
@@ -40,7 +43,7 @@ def adopt(layout: Layout, disk: Files, *, is_current: bool, moving_ids: Collecti
     for broker in sorted(set(brokers_with_files(disk)) - set(layout.brokers)):
         with suppress(ConfigError):
             layout = checked(attrs.evolve(layout, brokers=(*layout.brokers, broker)), "brokers")
-    return _without_deleted_brokers(layout, disk, moving_ids)
+    return _without_deleted_brokers(layout, disk, recorded, moving_ids)
 
 
 def rebuild_manifest(directory: Path, disk: Files) -> str:
@@ -88,7 +91,7 @@ def _with_broker_ids_of_files(layout: Layout, disk: Files) -> Layout:
         return layout
 
 
-def _without_deleted_brokers(layout: Layout, disk: Files, moving_ids: Collection[int]) -> Layout:
+def _without_deleted_brokers(layout: Layout, disk: Files, recorded: Files, moving_ids: Collection[int]) -> Layout:
     """A broker is gone when the user has deleted both its settings and the administrator's copy of its certificate."""
     deleted = {
         broker.id
@@ -98,7 +101,10 @@ def _without_deleted_brokers(layout: Layout, disk: Files, moving_ids: Collection
         and broker.id not in moving_ids
     }
     staying = tuple(broker for broker in layout.brokers if broker.id not in deleted)
-    return attrs.evolve(layout, brokers=staying, removed_ids=layout.removed_ids | deleted) if staying else layout
+
+    # An id that was only typed into the list stays free. Without a record, nothing tells whether it has been used.
+    used = deleted & hosts_by_id(recorded).keys() if recorded else deleted
+    return attrs.evolve(layout, brokers=staying, removed_ids=layout.removed_ids | used) if staying else layout
 
 
 def _voters(config: Config) -> Iterator[Server]:

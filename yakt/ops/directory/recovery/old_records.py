@@ -15,6 +15,7 @@ from yakt.ops.directory.broker_moves import Move, hosts_by_id, move_marker
 from yakt.ops.directory.formats import digest
 from yakt.ops.directory.layout import Layout, Server, checked, parse_servers
 from yakt.ops.directory.paths import ALERTS_FILE, UNIT_FILE, Files
+from yakt.ops.directory.recovery.corrections import Correction
 
 _UNIT_OF_0_8_0 = "758e8f4ccd481125"
 
@@ -48,7 +49,7 @@ def _follow_markers(broker: Server, disk: Files) -> Server:
     return broker
 
 
-def files_left_behind(layout: Layout, moves: Sequence[Move], disk: Files, derived: Files) -> Iterator[str]:
+def files_left_behind(layout: Layout, moves: Sequence[Move], disk: Files, derived: Files) -> Iterator[Correction]:
     """A warning for each broker that YAKt 0.9.0 has moved. That release did not carry the edits over."""
     recorded = hosts_by_id(derived)
     leaving = {path_of(move.old) for move in moves}
@@ -56,7 +57,7 @@ def files_left_behind(layout: Layout, moves: Sequence[Move], disk: Files, derive
         for old_path in (host / FILE for host in recorded[broker.id] if host != broker.host):
             if old_path not in leaving and id_in(disk.get(old_path, "")) == broker.id:
                 advice = f"Copy its edits, such as the retention, into {path_of(broker)}, and then delete it."
-                yield f"{old_path} is an earlier file of broker {broker.id}. {advice}"
+                yield Correction(broker.host, f"{old_path} is an earlier file of broker {broker.id}. {advice}")
 
 
 def written_by_0_8_0(listed: Layout, adopted: Layout, disk: Files) -> dict[Path, str]:

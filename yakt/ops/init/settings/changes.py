@@ -48,12 +48,14 @@ def derive(change: Change, keys: Mapping[str, str], unusable: Collection[str]) -
     for node in change.added_nodes:
         _note_other_files_of_nodes(change, node)
     _derive_settings(change, wanted, arriving)
-    change.warnings += change.directory.corrections
     for node in change.removed_nodes:
         change.files[removal_marker(node)] = (
             f"Node {node.id} was removed. Once it has stopped, delete its other files.\n"
         )
-    change.files[MANIFEST], warnings = rewrite_manifest(change.after, change.disk.get(MANIFEST))
+    was_corrected = bool(change.directory.corrections)
+    change.files[MANIFEST], warnings = rewrite_manifest(
+        change.after, change.disk.get(MANIFEST), was_corrected=was_corrected
+    )
     change.warnings += warnings
     _ignore_secrets(change)
     if change.task.stage == "trust":

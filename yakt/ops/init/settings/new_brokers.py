@@ -8,7 +8,7 @@ from yakt.ops.directory.broker_files import ADDRESS_KEYS, FILE, id_in, path_of, 
 from yakt.ops.directory.broker_moves import Move, move_marker
 from yakt.ops.directory.layout import Server
 from yakt.ops.directory.logins import CA_FILE, OLD_CA
-from yakt.ops.directory.paths import ADMIN_DIRECTORY
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, RESERVE_SCRIPT
 from yakt.ops.init.keys import key_copies
 from yakt.ops.init.outcome import Change
 from yakt.ops.init.settings.inheritance import Inheritance, OtherBroker, inherit
@@ -67,6 +67,7 @@ def _leave_old_host(change: Change, move: Move) -> None:
         server.host != move.old.host for server in (*change.before.nodes, *change.after.nodes, *change.after.brokers)
     ):
         change.files.pop(Path(move.old.host, CA_FILE), None)
+        change.files.pop(Path(move.old.host, RESERVE_SCRIPT), None)
 
     change.files[move_marker(move.old)] = f"{move.new}\n"
     change.files.pop(move_marker(move.new), None)

@@ -8,17 +8,17 @@ from yakt.ops.directory import broker_files
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.logins import Access
 from yakt.ops.init.outcome import Change
-from yakt.ops.init.steps.first_steps import BROKER_FIREWALL, NODE_FIREWALL, Guide, Step
+from yakt.ops.init.steps.first_steps import Guide, Step
 
 
 def for_servers(guide: Guide, change: Change, access: Access) -> Iterator[Step]:
     """What the command cannot do itself, and then the command."""
     if change.added_nodes:
-        yield NODE_FIREWALL
+        yield guide.node_firewall()
     if arriving := [*change.added_brokers, *(move.new for move in change.moves)]:
         hosts = ", ".join(broker.host for broker in arriving)
         yield Step(f"On {hosts}, unpack Kafka in {BROKER.software}, add the user kafka, and mount any data volumes.")
-        yield BROKER_FIREWALL
+        yield guide.broker_firewall()
     yield from _for_moves(change)
 
     if access == "expired":

@@ -11,7 +11,7 @@ from yakt.ops.directory.installation import BROKER
 from yakt.ops.directory.layout import Server
 from yakt.ops.init.outcome import Change
 from yakt.ops.init.steps.first_steps import (
-    BROKER_FIREWALL,
+    LEAVE_COPY,
     WHY_RESERVE,
     Guide,
     Step,
@@ -32,7 +32,7 @@ def for_additions(guide: Guide, change: Change) -> Iterator[Step]:
         preparations.append(Step(text, items=list(map(printable, change.hand_edits))))
     for broker in change.added_brokers:
         preparations += _create_directories(change, broker)
-    yield from guide.for_added_brokers(change.added_brokers, change.files, preparations)
+    yield from guide.for_added_brokers(change.added_brokers, preparations)
 
 
 def for_moves(guide: Guide, change: Change) -> Iterator[Step]:
@@ -75,7 +75,7 @@ def _prepare_new_host(guide: Guide, change: Change, move: Move) -> Iterator[Step
             "it in the file, run --update for the certificate, and go on with the steps here."
         )
     if not guide.layout.is_local:
-        yield BROKER_FIREWALL
+        yield guide.broker_firewall()
         yield from _create_directories(change, move.new)
         yield Step(f"{guide.copy([move.new])}, which needs Kafka in /opt/kafka, and run this in it:", install_broker())
 
@@ -94,13 +94,17 @@ def _bring_data_and_start(guide: Guide, change: Change, move: Move) -> Iterator[
         f"meta.properties, as {printable(directories)}",
         take_over,
     )
+    if not guide.layout.is_local:
+        yield Step(
+            f"When all disks are mounted, run this in the directory that you have copied to {move.new.host}. "
+            + WHY_RESERVE,
+            [reserve_for_brokers([move.new], change.files), LEAVE_COPY],
+        )
     yield Step(
         f"Only if a disk is not coming, format the new one on {move.new.host}. The broker then copies its records "
         "from the other replicas:",
         [format_storage],
     )
-    if not guide.layout.is_local:
-        yield Step(f"Run this on {move.new.host}. {WHY_RESERVE}", [reserve_for_brokers([move.new], change.files)])
     yield Step(f"Start the broker on {move.new.host}, with its service if it has one:", [start])
 
 

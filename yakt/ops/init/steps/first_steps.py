@@ -3,7 +3,7 @@
 import shlex
 import textwrap
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -13,18 +13,21 @@ from yakt import __version__
 from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
 from yakt.metadata import recommended
 from yakt.metadata.printable import printable
+from yakt.net.address import Address
 from yakt.ops.certs import DAYS
 from yakt.ops.directory import broker_files, installation, merging
 from yakt.ops.directory.installation import BROKER, CLIENT_CONFIG, EXTRAS, NODE, PROMETHEUS_CONFIG
-from yakt.ops.directory.layout import BROKER_PORT, NODE_PORTS, Layout, Server, addresses
+from yakt.ops.directory.layout import NODE_PORTS, Layout, Server, addresses
 from yakt.ops.directory.logins import PAGE_PASSWORD, PAGE_USER
-from yakt.ops.directory.paths import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, Files
-from yakt.ops.directory.reserve import create_reserves
-from yakt.ops.directory.templates import settings_files
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, RESERVE_SCRIPT, Files
+from yakt.ops.directory.server_files import node_configs
 
 WIDTH = 80
 PROMETHEUS_FILES = "prometheus.pem prometheus.key ca.pem alerts.yml"
-WHY_RESERVE = "The long command reserves 1 % of the volume, at most 1 GiB, in case the disk fills (docs/full-disks.md)."
+BUILD_WHEEL = "python3 -m pip wheel --no-deps --wheel-dir dist ."
+WHY_RESERVE = f"{RESERVE_SCRIPT} sets 1 % of each volume aside, at most 1 GiB, in case it fills (docs/full-disks.md)."
+LEAVE_COPY = f"cd {BROKER.state}"
+"""The user kafka may not enter the copied directory, and Java does not start in a directory that it cannot read."""
 _FORMAT_WARNING = "Kafka may warn about default.replication.factor: keep it, as older brokers and the check use it."
 
 
@@ -46,14 +49,12 @@ class Step(NamedTuple):
         )
 
 
-NODE_FIREWALL = Step(
-    f"In the nodes' firewalls, open the TCP ports {NODE_PORTS['peer']} for the other nodes, "
-    f"{NODE_PORTS['line']} for this machine, {NODE_PORTS['http']} for Prometheus, and {NODE_PORTS['kafka']} "
-    "for the brokers."
-)
-BROKER_FIREWALL = Step(
-    f"In the brokers' firewalls, open the TCP port {BROKER_PORT} for applications, brokers, nodes and this machine."
-)
+_WHEEL = Step("If you have no wheel of YAKt, build one in its checkout:", [BUILD_WHEEL])
+
+
+def as_text(steps: Iterable[Step]) -> str:
+    """The steps as paragraphs."""
+    return "\n\n".join(map(str, steps))
 
 
 def wrapped(text: str) -> str:
@@ -68,22 +69,27 @@ class Guide:
     layout: Layout
     program: str
     directory: Path
+    files: Files = attrs.field(repr=False)
+    """The directory's files after the task, with the user's edits."""
 
     def for_cluster(self) -> Iterator[Step]:
         """From the new files to the first record."""
-        yield Step(f"{self.directory} now has the files of the cluster {self.layout.cluster_id}")
         if not self.layout.is_local:
+            yield self.node_firewall()
+            yield self.broker_firewall()
+            yield _WHEEL
             yield Step(
-                "One command installs and starts all nodes and brokers over ssh (docs/apply.md). Of the steps below, "
-                'it replaces "Start the nodes" and "Start the brokers":',
+                "One command installs and starts all nodes and brokers (docs/apply.md). Each host needs systemd, and "
+                f"`ssh HOST sudo -n true` must work. Nodes need Python 3.11 with venv. Brokers need Java, the user "
+                f"kafka, and Kafka {self.layout.release.name} or later in {BROKER.software}. Of the steps below, the "
+                'command replaces "Start the nodes" and "Start the brokers":',
                 items=[self.apply(with_wheel=True)],
             )
-        files = settings_files(self.layout)
-        yield from self.for_nodes(self.layout.nodes, files)
-        yield from self._for_brokers(self.layout.brokers, files)
+        yield from self._start_nodes(self.layout.nodes, are_joining=False)
+        yield self._start_brokers(self.layout.brokers)
         yield self._check()
 
-        broker = shlex.quote(addresses(self.layout.brokers[:1], BROKER_PORT))
+        broker = shlex.quote(addresses(self.layout.brokers[:1], self._broker_port))
         # Kafka 4.2 has renamed this option (KIP-1147).
         option = "--command-config" if "streams.version" in self.layout.release.levels else "--producer.config"
         login = self.path(ADMIN_DIRECTORY, "client.properties")
@@ -96,29 +102,31 @@ class Guide:
             ],
         )
         yield self._for_prometheus()
-        yield self.for_live_page()
+        live_page = self.for_live_page()
+        yield live_page._replace(commands=[self.login(), *live_page.commands])
         yield Step(
             f"Keep {self.directory / ADMIN_DIRECTORY} secret, and back it up: it has all keys. The certificates expire "
-            f"in {DAYS} days. Before then, renew them, and follow the steps that this prints:",
+            f"{DAYS} days after they were issued, unless you have given --days. Before then, renew them, and follow "
+            "the steps that this prints:",
             [f"{self.program} init {self.path()} --renew"],
         )
         yield Step(recommended.DEMOTION_COST)
 
-    def for_added_brokers(
-        self, brokers: Sequence[Server], files: Files, preparations: Sequence[Step] = ()
-    ) -> Iterator[Step]:
+    def for_added_brokers(self, brokers: Sequence[Server], preparations: Sequence[Step] = ()) -> Iterator[Step]:
         """From the new files to running brokers."""
         names = ", ".join(f"broker {broker.id} on {broker.host}" for broker in brokers)
         yield Step(f"{self.directory} now has the files of {names}. No other server needs a restart.")
         yield from preparations
-        yield from self._for_brokers(brokers, files)
+        if not self.layout.is_local:
+            yield self.broker_firewall()
+        yield self._start_brokers(brokers)
         yield Step(
             "Existing partitions stay where they are until `yakt reassign` moves them, and replication factors "
             "do not change."
         )
         yield self._check()
 
-        bootstrap = shlex.quote(addresses(self.layout.brokers[:3], BROKER_PORT))
+        bootstrap = shlex.quote(addresses(self.layout.brokers[:3], self._broker_port))
         login = self.path(ADMIN_DIRECTORY, "client.properties")
         yield Step(
             "A new broker does not inherit edits that were made on the other hosts. Compare the running brokers before "
@@ -161,7 +169,7 @@ class Guide:
         password = self.path(ADMIN_DIRECTORY, PAGE_PASSWORD)
         grant = f"--principal User:{PAGE_USER} --operation DESCRIBE,DESCRIBE_CONFIGS"
         return Step(
-            f"The live page is at https://{addresses(self.layout.nodes[:1], NODE_PORTS['http'])}/, with a certificate "
+            f"The live page is at https://{self._node_address('http')}/, with a certificate "
             f"from {self.path(ADMIN_DIRECTORY, 'ca.pem')}. To open it as the read-only user {PAGE_USER}, with the "
             f"password in {password}, run on this machine:",
             [
@@ -171,8 +179,14 @@ class Guide:
             ],
         )
 
-    def for_nodes(self, nodes: Sequence[Server], files: Files, *, are_joining: bool = False) -> Iterator[Step]:
+    def for_nodes(self, nodes: Sequence[Server], *, are_joining: bool = False) -> Iterator[Step]:
         """From the new files to running nodes. Joining ones must never bootstrap, whatever their files come to list."""
+        if not self.layout.is_local:
+            yield self.node_firewall()
+            yield _WHEEL
+        yield from self._start_nodes(nodes, are_joining=are_joining)
+
+    def _start_nodes(self, nodes: Sequence[Server], *, are_joining: bool) -> Iterator[Step]:
         if self.layout.is_local:
             if missing := missing_packages(HTTP_PACKAGES):
                 yield Step("Install the packages that serve the metrics:", [command_to_install(*missing)])
@@ -180,11 +194,6 @@ class Guide:
             yield Step("Start each node in its own terminal:", commands)
             return
 
-        yield NODE_FIREWALL
-        yield Step(
-            "If you have no wheel of YAKt, build one in its checkout:",
-            ["python3 -m pip wheel --no-deps --wheel-dir dist ."],
-        )
         records = [f"sudo {installation.write_machine_record(self.layout.cluster_id, node.id)}" for node in nodes]
         yield Step(
             f"Start the nodes. {self.copy(nodes)}, put the wheel into it, and run this in it. {WHY_RESERVE}",
@@ -197,31 +206,57 @@ class Guide:
                 install("yakt", NODE.config, "node* ca.pem"),
                 f"sudo install -m 644 {NODE.unit_file.name} {NODE.unit_file.parent}/",
                 *(records if are_joining else ()),
-                _reserve_for_nodes(nodes, files),
+                _reserve_for_nodes(nodes, self.files),
                 "sudo systemctl enable --now yakt",
             ],
         )
 
-    def _for_brokers(self, brokers: Sequence[Server], files: Files) -> Iterator[Step]:
+    def _start_brokers(self, brokers: Sequence[Server]) -> Step:
         kafka = f"Kafka {self.layout.release.name} or later"
         if self.layout.is_local:
             paths = [self.path(broker.host, "server.properties") for broker in brokers]
             commands = [command for path in paths for command in self.format_and_start(path)]
-            yield Step(f"Format and start each broker in its own terminal, with {kafka}. {_FORMAT_WARNING}", commands)
-            return
+            return Step(f"Format and start each broker in its own terminal, with {kafka}. {_FORMAT_WARNING}", commands)
 
-        yield BROKER_FIREWALL
         start = self.format_and_start(f"{BROKER.config}/server.properties")
-        yield Step(
+        return Step(
             f"Start the brokers. {self.copy(brokers)}, and run this in it. The commands expect {kafka} in /opt/kafka, "
             "owned by the user kafka. The last command runs the broker in the foreground; if you have a service for "
             f"Kafka, start that instead. {WHY_RESERVE} {_FORMAT_WARNING}",
             [
                 *install_broker(),
-                reserve_for_brokers(brokers, files),
+                reserve_for_brokers(brokers, self.files),
+                LEAVE_COPY,
                 *map(as_kafka, start),
             ],
         )
+
+    def node_firewall(self) -> Step:
+        """The ports of the nodes."""
+        peer, line, http, kafka = (self._node_address(listener).port for listener in ("peer", "line", "http", "kafka"))
+        return Step(
+            f"In the nodes' firewalls, open the TCP ports {peer} for the other nodes, {line} for this machine, {http} "
+            f"for Prometheus, and {kafka} for the brokers."
+        )
+
+    def broker_firewall(self) -> Step:
+        """The port of the brokers."""
+        clients = "applications, brokers, nodes and this machine"
+        return Step(f"In the brokers' firewalls, open the TCP port {self._broker_port} for {clients}.")
+
+    def _node_address(self, listener: str) -> Address:
+        """Where the first node is reached. The user may have changed that in its file."""
+        node = self.layout.nodes[0]
+        path = Path(node.host, "node.toml")
+        config = node_configs({path: self.files.get(path, "")}).get(path)
+        found = None if config is None else config.listeners.get(listener)
+        if found is None or found.advertised.is_wildcard:
+            return Address(node.host, NODE_PORTS[listener])
+        return found.advertised
+
+    @property
+    def _broker_port(self) -> int:
+        return broker_files.inter_broker_port(broker_files.properties_of(self.layout.brokers[0], self.files))
 
     def format_and_start(self, file: str, *, only_new: bool = False) -> tuple[str, str]:
         """Kafka's scripts that format and start the broker of this file."""
@@ -271,7 +306,7 @@ def install_broker() -> list[str]:
     """The commands that give a host the files of its first broker."""
     return [
         install("kafka", BROKER.config, "server.properties broker*.pem ca.pem"),
-        f"sudo install -d -o kafka {BROKER.state} && cd {BROKER.state}",
+        f"sudo install -d -o kafka {BROKER.state}",
     ]
 
 
@@ -283,12 +318,13 @@ def reserve_for_brokers(brokers: Sequence[Server], files: Files) -> str:
 
 def _reserve_for_nodes(nodes: Sequence[Server], files: Files) -> str:
     paths = [Path(node.host, "node.toml") for node in nodes]
-    return _reserve([NODE.state / str(merging.values(path, files[path]).get("node.data", "")) for path in paths])
+    return _reserve(
+        [NODE.state / str(merging.values(path, files.get(path, "")).get("node.data", "")) for path in paths]
+    )
 
 
 def _reserve(directories: Sequence[Path]) -> str:
-    distinct = list(dict.fromkeys(map(str, directories)))
-    return f"sudo {printable(create_reserves(distinct))}"
+    return printable(shlex.join(["sudo", "sh", RESERVE_SCRIPT, *dict.fromkeys(map(str, directories))]))
 
 
 def as_kafka(script: str) -> str:

@@ -19,7 +19,7 @@ from yakt.ops.directory.formats import digest
 from yakt.ops.directory.installation import BROKER, CLIENT_CONFIG, NEED_NO_RESTART, NODE, PROMETHEUS_CONFIG
 from yakt.ops.directory.layout import BROKER_PORT, NODE_PORTS, Layout, Server, addresses
 from yakt.ops.directory.logins import CA_FILE, Access
-from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, BROKER_LOGIN, CLIENTS_DIRECTORY, UNIT_FILE
+from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, BROKER_LOGIN, CLIENTS_DIRECTORY, STEPS, UNIT_FILE
 from yakt.ops.directory.server_files import node_configs
 from yakt.ops.init.keys.key_copies import RETIRED
 from yakt.ops.init.outcome import Change
@@ -119,6 +119,8 @@ class Rollout:
         heading = "These files have changed in {}:" if rows else "No file has changed in {}."
         yield Step(heading.format(self.guide.directory), items=list(map(printable, rows)))
         yield from self._hand_edits()
+        if STEPS in self.change.files and STEPS not in self.change.disk:
+            yield Step(f"{self.guide.directory / STEPS} now has the steps for Prometheus and the live page.")
         has_new_unit = any(self.change.has_changed(Path(node.host, UNIT_FILE)) for node in self.change.before.nodes)
         if has_new_unit and not self.is_applied:
             yield Step(f"Running nodes get the new {UNIT_FILE} in their rolling upgrade (docs/operations.md).")
@@ -159,7 +161,7 @@ class Rollout:
     def _change_voters(self) -> Iterator[Step]:
         ensure = f"{self.guide.program} quorum ensure --timeout 60s --id"
         if added := self.change.added_nodes:
-            yield from self.guide.for_nodes(added, self.change.files, are_joining=True)
+            yield from self.guide.for_nodes(added, are_joining=True)
             commands = [command for node in added for command in (f"{ensure} {node.id}", self._wait(node))]
             yield Step("On this machine, make each new node a voter:", commands)
         if removed := self.change.removed_nodes:

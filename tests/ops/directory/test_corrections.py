@@ -1,0 +1,111 @@
+"""No edit of `init.toml` is undone silently, and the command that each warning names does what the user meant."""
+
+import re
+import shutil
+
+import pytest
+
+from tests.support.init_directories import ADMIN, CLUSTER, edit, files, init, yakt
+from yakt.ops.directory.reading import read
+
+pytestmark = pytest.mark.usefixtures("in_cluster")
+MANIFEST = "admin/init.toml"
+
+
+def servers():
+    layout = read(CLUSTER.absolute()).layout
+    return {server.id: str(server) for server in (*layout.nodes, *layout.brokers)}
+
+
+def follow_advice(said):
+    [options] = re.findall(r"`yakt init DIR (--(?:add|remove).*?)`", said)
+    return init(options)
+
+
+def test_an_appended_broker_keeps_its_id_for_the_advised_command():
+    edit(MANIFEST, '"13@b3"', '"13@b3", "14@b4"')
+    said = init("--update")
+    assert "lists broker 14 on b4, which has no files, so it is not added" in said
+    assert "warning" not in follow_advice(said)
+    assert servers()[14] == "b4"
+
+
+@pytest.mark.slow
+def test_the_advised_command_does_not_warn_of_the_edit_that_it_carries_out():
+    edit(MANIFEST, '"13@b3"', '"13@b3", "14@b4"')
+    assert "warning" not in init("--add-brokers b4")
+    assert servers()[14] == "b4"
+
+
+@pytest.mark.slow_variants
+@pytest.mark.parametrize("has_record", [True, False])
+def test_the_id_of_a_decommissioned_broker_is_never_used_again(has_record):
+    edit(MANIFEST, ', "13@b3"', "")
+    assert "does not list broker 13 on b3, but b3/server.properties exists, so it stays" in init("--update")
+    assert 13 in servers()
+
+    shutil.rmtree(CLUSTER / "b3")
+    for path in (*ADMIN.glob("broker13.*"), *([] if has_record else [ADMIN / ".init-record"])):
+        path.unlink()
+    assert "counts as decommissioned" in init("--update")
+    assert "warning" not in init("--add-brokers b4")
+    assert (13 in servers(), servers()[14]) == (False, "b4")
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize(
+    ("old", "new", "words", "gone"),
+    [
+        (', "3@n3"', "", "does not list node 3 on n3", {3}),
+        ('hosts = "n1,n2,n3"', 'hosts = "n1"', "`hosts` in admin/init.toml lacked n2,n3", {2, 3}),
+    ],
+)
+def test_a_deleted_node_is_named_with_the_command_that_removes_it(old, new, words, gone):
+    before = servers()
+    edit(MANIFEST, old, new)
+    said = init("--update")
+    assert (words in said, said.count("warning"), servers()) == (True, 1, before)
+    follow_advice(said)
+    assert before.keys() - servers().keys() == gone
+
+
+@pytest.mark.slow
+def test_a_removed_node_and_its_id_do_not_come_back_silently():
+    init("--remove-nodes n3")
+    edit(MANIFEST, "removed_ids = [3]", "removed_ids = []")
+    assert "lacks the removed node 3" in init("--update")
+    edit(MANIFEST, "removed_ids = [3]", "removed_ids = []")
+    edit(MANIFEST, '"2@n2"', '"2@n2", "3@n3"')
+    follow_advice(init("--update"))
+    assert servers()[4] == "n3"
+
+
+@pytest.mark.slow_variants
+@pytest.mark.parametrize(
+    ("old", "new", "words"),
+    [
+        ('"3@n3"', '"3@n3", "4@n4"', "lists node 4 on n4, which is new. No printed step makes it a voter"),
+        ('brokers = "n1,b2,b3"', 'brokers = "n1,b2,b3,b4"', "run `yakt init DIR --add-brokers b4`"),
+    ],
+)
+def test_an_edit_that_does_less_than_it_seems_is_named(old, new, words):
+    edit(MANIFEST, old, new)
+    assert words in init("--update")
+
+
+@pytest.mark.slow
+def test_a_list_from_before_a_move_is_corrected_aloud_and_the_advice_moves_the_broker_back():
+    backup = {name: files()[f"admin/{name}"] for name in ("init.toml", ".init-record")}
+    edit(MANIFEST, "13@b3", "13@b5")
+    assert "warning" not in init("--update")
+    for name, data in backup.items():
+        (ADMIN / name).write_bytes(data)
+    assert "lists broker 13 on b3, but that broker has moved to b5" in init("--update")
+    edit(MANIFEST, "13@b5", "13@b3")
+    init("--update")
+    assert servers()[13] == "b3"
+
+
+def test_apply_names_an_entry_that_it_will_not_install(nodes):
+    edit(MANIFEST, '"13@b3"', '"13@b3", "14@b4"')
+    assert "warning: admin/init.toml lists broker 14 on b4" in yakt("apply cluster --dry-run")

@@ -1,0 +1,1 @@
+../yakt/ops/directory/create-reserves.sh
