@@ -39,7 +39,7 @@ def run(script, server=GOAL.brokers[0], inputs=""):
     """The working directory stands for the host's root directory."""
     inputs = f"{script_input.for_server(GOAL, server, 'run')}\n{inputs}"
     inputs = re.sub(r"/(etc|opt|run|var|usr/local)/", rf"{Path.cwd()}\g<0>", inputs)
-    functions = script_input._scripts("common", "inspect", "prepare", "switch")
+    functions = script_input._scripts("common", "inspect", "release", "prepare", "switch")
     text = "\n".join(["set -e", inputs, *functions, _STAND_INS, f"cd {Path.cwd()}", script])
     done = subprocess.run(["sh"], input=text, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     return done.stdout.splitlines()

@@ -27,7 +27,7 @@ def stage_of(server: Server, run_id: str) -> Path:
 def session_script(host: str, run_id: str, switch_wait_s: float) -> str:
     """Load all functions into a root shell, and lock its host."""
     variables = _variables({"RUN": RUN, "RUN_ID": run_id, "HOST": host, "SWITCH_WAIT_S": int(switch_wait_s)})
-    return "\n".join([variables, *_scripts("common", "session", "inspect", "prepare"), "open_session"])
+    return "\n".join([variables, *_scripts("common", "session", "inspect", "release", "prepare"), "open_session"])
 
 
 def for_server(goal: Goal, server: Server, run_id: str) -> str:

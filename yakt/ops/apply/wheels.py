@@ -35,7 +35,7 @@ def read_wheels(main: Path) -> Wheels:
         example = f"yakt-{__version__}-py3-none-any.whl"
         raise StoppedError(f"--wheel {main} is not a wheel of YAKt: give a file such as {example}")
 
-    # `release_in` in scripts/common.sh computes the same from an installed RECORD.
+    # `release_in` in scripts/release.sh computes the same from an installed RECORD.
     lines = _dist_info(main, "RECORD").splitlines()
     hashed = sorted(f"{line}\n" for line in lines if re.match(r"yakt/.*,sha256=", line) and ".pyc," not in line)
     release = Release(name[1], hashlib.sha256("".join(hashed).encode()).hexdigest())

@@ -39,20 +39,6 @@ record_of() {
     find "$1/lib/" -maxdepth 4 -path "*/${3:-*}/site-packages/$2-*.dist-info/RECORD" 2> /dev/null | head -n 1
 }
 
-# The version and the digest of YAKt in the venv $1, as wheels.py computes them; nothing if it has none.
-release_in() {
-    # After an upgrade of the system, a venv's Python can be gone, or be a newer one that does not see its packages.
-    python=$(readlink -e "$1/bin/python") || return 0
-    case ${python##*/} in
-        python3.[0-9][0-9]) record=$(record_of "$1" yakt "${python##*/}") ;;
-        *) record=$(record_of "$1" yakt) ;;
-    esac
-    [ -n "$record" ] || return 0
-    version=${record##*/yakt-}
-    digest=$(grep '^yakt/.*,sha256=' "$record" | grep -v '\.pyc,' | tr -d '\r' | sort | sha256sum)
-    echo "${version%.dist-info/RECORD} ${digest%% *}"
-}
-
 # Those of the files that exist, and that the process reads only when it starts.
 files_read_at_start() {
     for file in $READ_AT_START $(property FragmentPath) $(property DropInPaths | tr ' ' '\n') \

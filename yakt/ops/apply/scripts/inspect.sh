@@ -24,15 +24,6 @@ inspect_server() {
     "inspect_$ROLE"
 }
 
-inspect_node() {
-    release=$(release_in "$SOFTWARE")
-    fact release "$release"
-    if grep -qsxF -e "$CLUSTER_ID" "$MACHINE_RECORD"; then fact record; fi
-    if [ -z "$release" ] && ! python3 -c 'import ensurepip, tomllib' 2> /dev/null; then
-        fact lacks "Python 3.11 or newer with venv"
-    fi
-}
-
 inspect_broker() {
     [ -x "$SOFTWARE/bin/kafka-storage.sh" ] || fact lacks "Kafka in $SOFTWARE"
     id "$UNIT" > /dev/null 2>&1 || fact lacks "the user $UNIT"
