@@ -57,6 +57,7 @@ PARTS = {
         "tests/lifecycle/test_kerberos.py",
         "tests/lifecycle/test_printed_steps.py",
     ),
+    "applications": ("tests/lifecycle/test_company.py",),
     "lifecycle": ("tests/lifecycle/",),
     "machines": ("tests/machines/",),
 }

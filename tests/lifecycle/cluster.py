@@ -15,7 +15,7 @@ WAIT_S = 240
 
 
 class Cluster:
-    """`nodes` has the hosts that are expected to vote."""
+    """`nodes` has the hosts that are expected to vote, and `producers` the applications on the host `shop`."""
 
     def __init__(self, hosts, *, has_brokers):
         self.hosts = hosts
@@ -23,6 +23,7 @@ class Cluster:
         self.has_brokers = has_brokers
         self.operator = Operator(hosts, has_brokers=has_brokers)
         self.nodes = ["n1", "n2", "n3"]
+        self.producers = ["shop"]
         self.seconds = {}
         self.report = [f"{'task':<28}commands  copies  hand edits  seconds"]
 
@@ -63,29 +64,31 @@ class Cluster:
         assert "User:CN=shop" in self.ask("acl list")
         if self.has_brokers:
             self.wait_for("partition list --under-replicated", "count=0")
-            self.wait_for_writes()
+            for name in self.producers:
+                self.wait_for_writes(name)
 
-    def wait_for_writes(self):
+    def wait_for_writes(self, name="shop"):
         """Wait until every partition has acknowledged another record."""
-        before = len(self._results())
+        before = len(self.results(name))
         eventually(
-            lambda: {partition for result, partition, _ in self._results()[before:] if result == "OK"},
+            lambda: {partition for result, partition, _ in self.results(name)[before:] if result == "OK"},
             lambda partitions: len(partitions) == application.PARTITIONS,
             within_s=WAIT_S,
         )
 
-    def check_records(self, *, may_time_out=False):
+    def check_records(self, name="shop", *, may_time_out=False):
         """Stop the producer. Each of its records must be acknowledged and stored once. Returns their number."""
-        self.hosts["shop"].sudo("systemctl stop shop")
-        stored = Counter(self.hosts["shop"].sudo(f"{software.APPLICATION} read").splitlines())
-        results = self._results()
+        self.hosts["shop"].sudo(f"systemctl stop {name}")
+        stored = Counter(self.hosts["shop"].sudo(f"{software.APPLICATION} read {name}").splitlines())
+        results = self.results(name)
         if may_time_out:  # An outage can last longer than the producer retries.
             results = [result for result in results if result[0] != "_MSG_TIMED_OUT"]
         assert {result for result, _, _ in results} == {"OK"}
         assert {value: stored[value] for _, _, value in results if stored[value] != 1} == {}
         return len(results)
 
-    def _results(self):
-        file = self.hosts["shop"].root / application.RESULTS
+    def results(self, name):
+        """The result, the partition and the value of each record that an application has produced."""
+        file = self.hosts["shop"].root / application.results_of(application.topic_of(name))
         complete_lines = file.read_text().split("\n")[:-1] if file.exists() else []
         return [line.split() for line in complete_lines]

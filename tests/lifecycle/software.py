@@ -6,6 +6,7 @@ from pathlib import Path
 import attrs
 import pytest
 
+from tests.kafka.lab import connect
 from tests.kafka.lab.class_data import with_class_data
 from tests.support.releases import SOURCES
 from yakt.errors import ConfigError
@@ -67,11 +68,26 @@ def install_kafka(host, release):
         "kafka-server-start.sh": installed.command("kafka.Kafka", heap=HEAP, level="INFO"),
     }
     for name, command in commands.items():
-        _write_program(host, f"{home}/bin/{name}", f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+        _write_script(host, f"{home}/bin/{name}", command)
+
+
+def install_kafka_programs(host, release):
+    """Put Connect, MirrorMaker and the tool for consumer groups on the PATH."""
+    commands = {
+        "connect-distributed.sh": connect.command_of(release, connect.WORKER),
+        "connect-mirror-maker.sh": connect.command_of(release, connect.MIRROR_MAKER),
+        "kafka-consumer-groups.sh": release.command(release.main_of("consumer-groups")),
+    }
+    for name, command in commands.items():
+        _write_script(host, f"/usr/local/bin/{name}", command)
 
 
 def add_kafka_service(host):
     host.add_service("kafka", BROKER, restart="on-failure")
+
+
+def _write_script(host, path, command):
+    _write_program(host, path, f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
 
 
 def _write_program(host, path, text):

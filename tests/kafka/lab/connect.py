@@ -41,6 +41,13 @@ def mirror_properties(source: str, target: str, topics: str) -> dict[str, str]:
     }
 
 
+def command_of(release: Release, main: str) -> list[str]:
+    """The command of MIRROR_MAKER or a WORKER, without the path of its properties."""
+    command = release.command(main, heap="384m", level="INFO")
+    command[command.index("-cp") + 1] += "".join(f":{jar}" for jar in find_connectors())
+    return command
+
+
 @contextmanager
 def running_connect(release: Release, main: str, properties: Mapping[str, str], directory: Path) -> Iterator[Path]:
     """Run MIRROR_MAKER or a WORKER, and yield the path of its log. This does not wait until the program works.
@@ -50,8 +57,7 @@ def running_connect(release: Release, main: str, properties: Mapping[str, str], 
     directory.mkdir(parents=True, exist_ok=True)
     path = directory / "connect.properties"
     path.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
-    command = release.command(main, str(path), heap="384m", level="INFO")
-    command[command.index("-cp") + 1] += "".join(f":{jar}" for jar in find_connectors())
+    command = [*command_of(release, main), str(path)]
 
     log_path = directory / "connect.log"
     with (

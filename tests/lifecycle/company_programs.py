@@ -1,0 +1,104 @@
+"""Connect, MirrorMaker and Kafka's tool for lag run on the host `shop`, with the manual's properties and ACLs."""
+
+import json
+import re
+from contextlib import contextmanager
+
+from tests.lifecycle import application, logins
+from tests.lifecycle.cluster import WAIT_S
+from tests.lifecycle.logins import PAGE
+from tests.support import manual
+from tests.support.polling import eventually
+
+_QUICK_START = "plugin.discovery=service_load\noffset.storage.partitions=1\nstatus.storage.partitions=1\n"
+_CONVERTERS = "".join(
+    f"{part}.converter=org.apache.kafka.connect.storage.StringConverter\n" for part in ("key", "value")
+)
+_LINES = 1000
+_SOURCE = {
+    "connector.class": "FileStreamSource",
+    "file": "/home/operator/lines.txt",
+    "topic": "connect.lines",
+    "exactly.once.support": "required",
+}
+_SINK = {"connector.class": "FileStreamSink", "file": "/home/operator/orders.txt", "topics": application.TOPIC}
+
+
+@contextmanager
+def _running(host, unit, command):
+    host.sudo(f"systemd-run --collect --unit {unit} --uid operator --working-directory /home/operator {command}")
+    try:
+        yield
+    finally:
+        host.sudo(f"systemctl stop {unit}", check=False)
+    assert re.findall(".*AuthorizationException.*", host.journal(unit)) == []
+
+
+def _acknowledged(cluster):
+    return {value for result, _, value in cluster.results("shop") if result == "OK"}
+
+
+def _wait_for_records(cluster, login, topic, expected):
+    def read():
+        return logins.read(cluster, login, topic)
+
+    return eventually(
+        read, lambda found: set(found) >= set(expected), within_s=WAIT_S, pause_s=3, ignoring=AssertionError
+    )
+
+
+def run_connect(cluster):
+    """A source delivers each line once although its worker is killed, and a sink gets the application's records."""
+    host = cluster.hosts["shop"]
+    logins.add(cluster, "connect", with_printed_acls=True)
+    [properties] = manual.scripts(PAGE, "Kafka Connect", "properties")
+    host.run("cat > worker.properties", input=properties + _CONVERTERS + _QUICK_START)
+    cluster.operator.type(manual.scripts(PAGE, "Kafka Connect")[0], "shop")
+    cluster.operator.follow_manual(PAGE, "Kafka Connect", 1, 2)
+
+    lines = [str(number) for number in range(2 * _LINES)]
+    worker = "connect-distributed.sh worker.properties"
+    host.run(f"seq 0 {_LINES - 1} > lines.txt; touch orders.txt")
+    with _running(host, "connect", worker):
+        _add_connector(host, "lines", _SOURCE | {"transaction.boundary": "poll"})
+        _add_connector(host, "orders", _SINK)
+        _wait_for_records(cluster, "connect", _SOURCE["topic"], lines[:_LINES])
+        orders = _acknowledged(cluster)
+        eventually(lambda: orders - set((host.home / "orders.txt").read_text().split()), lambda missing: not missing)
+        host.sudo("systemctl kill --signal KILL connect")
+
+    host.run(f"seq {_LINES} {2 * _LINES - 1} >> lines.txt")
+    with _running(host, "connect", worker):
+        assert _wait_for_records(cluster, "connect", _SOURCE["topic"], lines) == lines
+
+
+def _add_connector(host, name, config):
+    put = "curl --silent --fail-with-body -X PUT -H Content-Type:application/json --data @-"
+
+    def add():
+        return host.run(f"{put} localhost:8083/connectors/{name}/config", input=json.dumps(config))
+
+    eventually(add, within_s=WAIT_S, pause_s=3, ignoring=AssertionError)
+
+
+def see_lag(cluster):
+    """The exporter's ACLs show the offsets of Connect's sink, which has stopped."""
+    logins.add(cluster, "lag")
+    cluster.operator.follow_manual(PAGE, "See consumer lag", 1)
+    script = manual.scripts(PAGE, "See consumer lag")[0].replace("cluster/admin", logins.directory_of("lag"))
+    lags = re.findall(r"(?m)^connect-orders +shop.orders +\d +\d+ +\d+ +(\d+)", cluster.operator.type(script, "shop"))
+    assert len(lags) == application.PARTITIONS
+
+
+def run_mirror_maker(cluster):
+    """One cluster plays both roles. Each role has a login of its own, so neither list of ACLs helps the other."""
+    host = cluster.hosts["shop"]
+    [properties] = manual.scripts(PAGE, "MirrorMaker", "properties")
+    for index, alias in enumerate(("old", "new")):
+        logins.add(cluster, alias)
+        cluster.operator.follow_manual(PAGE, "MirrorMaker", index, mirror=alias)
+        properties += host.run(f"sed -n 's/^[a-z]/{alias}.&/p' {logins.directory_of(alias)}/client.properties")
+    host.run("cat > mirror.properties", input=f"{properties}{_QUICK_START}new.plugin.discovery=service_load\n")
+
+    with _running(host, "mirror", "connect-mirror-maker.sh mirror.properties"):
+        _wait_for_records(cluster, "new", f"old.{application.TOPIC}", _acknowledged(cluster))
