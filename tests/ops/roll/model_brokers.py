@@ -16,7 +16,7 @@ from tests.ops.brokers.tails import Tail
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import list_offsets, replicas, topics
 from yakt.metadata.features import ELR_VERSION
-from yakt.ops.brokers.description import REPLICA_LAG, Doubt
+from yakt.ops.brokers.description import REPLICA_LAG, TIERED_STORAGE, Doubt
 from yakt.ops.brokers.liveness import Liveness
 from yakt.ops.roll import rolling
 from yakt.ops.roll.report import Report
@@ -55,6 +55,7 @@ class ModelBrokers:
         self.voters, self.lag_ms, self.minimums, self.uncommitted_until = (1,), {}, {}, {}
         self.port_refused, self.silent = trio.Event(), {}
         self.eligible = {}
+        self.tiered = set()  # These brokers have tiered storage once they have restarted.
 
         async def run_commands(restarts, *_):
             for server in restarts.watchers:
@@ -109,6 +110,8 @@ class ModelBrokers:
         def is_down(fault, age_s):
             if fault == "keeps crashing":
                 return age_s % (LIFE_S + 5) > LIFE_S
+            if fault == "cannot tier":
+                return not 0 <= age_s <= 120
             return age_s < 0 or (fault == "dies" and age_s > LIFE_S)
 
         now = trio.current_time()
@@ -145,6 +148,12 @@ class ModelBrokers:
                 shrink_s = 1.5 * self.lag_ms.get(one.leader, 0) / 1000 or self.shrink_s
                 one.isr = (one.leader,) if trio.current_time() - one.led_since >= shrink_s else in_sync
 
+    def _configs(self):
+        configs = {one: {REPLICA_LAG: str(ms)} for one, ms in self.lag_ms.items()}
+        for one in self.tiered.intersection(self.down_until) - self._down():
+            configs.setdefault(one, {})[TIERED_STORAGE] = "true"
+        return configs
+
     async def describe(self):
         await trio.sleep(0.01)
         self._advance()
@@ -156,7 +165,7 @@ class ModelBrokers:
             eligible=self.eligible,
             quorum=self._quorum(),
             doubts=[*self.doubts] if self._quorum() else [Doubt("no active controller")],
-            replication_configs={one: {REPLICA_LAG: str(ms)} for one, ms in self.lag_ms.items()},
+            replication_configs=self._configs(),
         )
         partitions = tuple(
             replicas.MetadataResponsePartition(0, n, one.leader, one.epoch, one.replicas, one.isr, self._offline(one))

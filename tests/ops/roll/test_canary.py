@@ -290,3 +290,40 @@ async def test_a_restart_must_suit_the_min_isr_of_the_brokers_that_stay(kafka):
     with pytest.raises(RollRefusedError, match="without broker 11, orders:0 would be under min ISR"):
         await kafka.roll()
     assert await kafka.roll(only=frozenset([15])) == "finished"
+
+
+def watches_s(kafka):
+    return [(row["ids"], row["ms"] / 1000) for row in kafka.rows if row["_"] == "canary"]
+
+
+@pytest.mark.parametrize("demoted", [set(), {11}], ids=["leads", "leads nothing"])
+async def test_tiered_storage_that_cannot_start_stops_only_one_broker(kafka, demoted):
+    kafka.change, kafka.tiered, kafka.demoted = "cannot tier", set(range(11, 17)), demoted
+    assert FAILED(11) in await kafka.roll()
+    assert (FAILED(11) in await kafka.roll(), kafka.restarted) == (True, [11])
+
+
+@pytest.mark.parametrize(
+    ("tiered", "options", "expected"),
+    [
+        ([], {}, [([11], 47)]),
+        ([11, 12, 14], {}, [([11], 135)]),
+        ([12, 13], {}, [([11], 47), ([12], 135)]),
+        ([11, 12, 14], {"canary_s": 5}, [([11], 5)]),
+        ([11, 12, 14], {"canary_s": 0}, []),
+    ],
+)
+async def test_only_the_first_broker_with_tiered_storage_is_watched_longer(kafka, tiered, options, expected):
+    kafka.tiered = set(tiered)
+    assert (await kafka.roll(**options), watches_s(kafka)) == ("finished", expected)
+
+
+async def test_a_resumed_roll_does_not_repeat_the_watch_of_tiered_storage(kafka):
+    kafka.tiered = set(range(11, 17))
+    assert await kafka.roll(kill_after_s=142) == "killed"
+    assert (await kafka.roll(), watches_s(kafka)) == ("finished", [([11], 135)])
+
+
+async def test_tiered_storage_neither_shortens_nor_replaces_the_watch_of_a_leader(kafka):
+    kafka.tiered, kafka.demoted, kafka.lag_ms = set(range(11, 17)), {11}, {14: 100_000}
+    assert (await kafka.roll(), watches_s(kafka)) == ("finished", [([11], 135), ([14], 152)])

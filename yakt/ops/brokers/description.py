@@ -34,6 +34,7 @@ Eligible: TypeAlias = dict[tuple[str, int], tuple[tuple[int, ...], tuple[int, ..
 """The ELR and the last known ELR of the partitions that have either."""
 AUTHORIZER = "authorizer.class.name"
 REPLICA_LAG = "replica.lag.time.max.ms"
+TIERED_STORAGE = "remote.log.storage.system.enable"
 DEFAULT_REPLICATION = "default.replication.factor"
 PERMISSIONS = "the user in --command-config needs Describe and DescribeConfigs on the cluster and on all topics"
 CONFLUENT_METADATA_VERSION = "confluent.metadata.version"
@@ -97,7 +98,7 @@ class Description(msgspec.Struct, frozen=True, kw_only=True):
     """The topics whose configs the brokers did not describe."""
     broker_configs: Mapping[int, Mapping[str, EffectiveConfig]] = {}
     replication_configs: Mapping[int, Mapping[str, str]] = {}
-    """Each broker's replica.lag.time.max.ms, default.replication.factor and throttle rates, if it reports them."""
+    """The values of `reader.REPLICATION_KEYS` that each broker reports, such as its replica.lag.time.max.ms."""
     refilling: frozenset[int] = frozenset()
     """The live brokers that have offline replicas although none of their log directories has failed."""
     may_alter: bool = True

@@ -101,7 +101,8 @@ Give --bootstrap-server the listener that your clients use: the roll does not no
         type=seconds,
         metavar="S",
         help="seconds to watch the first restarted leader, and the first restarted controller; 0 turns that off "
-        "(default: just over 1.5 times the leader's replica.lag.time.max.ms, and 47 for the controller)",
+        "(default: just over 1.5 times the leader's replica.lag.time.max.ms, at least 135 with tiered storage, and "
+        "47 for the controller)",
     )
     add_cluster_arguments(parser)
     add_format_arguments(parser)

@@ -12,7 +12,8 @@ or if a canary still fails, or fails again, 60 s after its first failure. The ca
 leader also drops the followers of idle partitions if they never fetch.
 
 A broker is watched as a canary for 1.5 times replica.lag.time.max.ms and up to two more seconds, and a voter for 47 s
-(0.4 s in the test cluster). One watch of a combined server counts for both.
+(0.4 s in the test cluster). One watch of a combined server counts for both. With tiered storage, a broker is watched
+for at least 135 s.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence

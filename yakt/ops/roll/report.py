@@ -47,11 +47,15 @@ class Report(Terminal):
             self._print("waiting", {"reason": reason}, f"  waiting: {reason}")
             self._reason = reason
 
-    def watching(self, leaders: Sequence[int], voters: Sequence[int], seconds: float) -> None:
+    def watching(
+        self, leaders: Sequence[int], voters: Sequence[int], seconds: float, tiered: Sequence[int] = ()
+    ) -> None:
         questions = [f"followers can fetch from {brokers(leaders)}"] if leaders else []
         questions += [f"controller {one} keeps running" for one in voters]
+        questions += [f"broker {one} keeps running with tiered storage" for one in tiered]
         doing = f"watching for {seconds:g} s whether {' and '.join(questions)}"
-        self._print("canary", {"ids": sorted({*leaders, *voters}), "ms": round(seconds * 1000)}, f"  canary: {doing}")
+        ids = sorted({*leaders, *voters, *tiered})
+        self._print("canary", {"ids": ids, "ms": round(seconds * 1000)}, f"  canary: {doing}")
         self._reason = doing
 
     def restarted(self, server: Server, elected: int, unelected: int) -> None:

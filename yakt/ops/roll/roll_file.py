@@ -64,7 +64,8 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     """Only the first line with the state `started` has this."""
     canary: Literal["passed", "void"] | None = None
     """`passed` if the broker was watched as a leader, and kept its followers. `void` if it proves nothing about the
-    restart command, because the roll has since found damage, which the operator may have repaired by hand.
+    restart command, because the roll has since found damage, which the operator may have repaired by hand. A
+    broker that was watched only for its tiered storage is `void` too, because it has not led.
     """
     kept_running: bool | None = None
     """True if a voter has passed its watch. False if any server went down after it was back. Such a server never passes

@@ -8,6 +8,9 @@ better part of a minute to drop followers that cannot fetch, and several more br
 the first restarted broker that leads is a *canary*: the roll watches it for that long before it goes on. Later brokers
 get the same change, and are not watched. Controllers have their own program and settings, so the first restarted voter
 is a canary too, which only has to keep running. One watch of a combined server serves both purposes.
+
+A broker whose tiered storage cannot start serves for two minutes before it stops. So the first restarted broker with
+tiered storage is a canary even if it leads nothing, and its watch outlasts that time.
 """
 
 import time
@@ -80,6 +83,8 @@ class Roll:
     """The servers as they were at the start, or before their restart."""
     _harm_since: dict[str, float] = attrs.field(init=False, factory=dict)
     """When each kind of harm began. Damage ends with a check that finds none, and a failure with a whole watch."""
+    _has_tiered_storage: dict[int, bool] = attrs.field(init=False, factory=dict)
+    """What each broker has last reported. Only the check after its restart shows that a change enables it."""
     _handovers: Handovers = attrs.field(init=False)
     """Each wait has its own, because how fast a follower copied before a restart says nothing afterwards."""
 
@@ -120,7 +125,9 @@ class Roll:
         return self._file.having("done") - self._rules.skip
 
     async def _check(self) -> Check:
-        return Check(await describe_cluster(self._prober), self._rules)
+        check = Check(await describe_cluster(self._prober), self._rules)
+        self._has_tiered_storage |= check.has_tiered_storage()
+        return check
 
     def _why_unsettled(self, check: Check) -> str | None:
         return check.why_unsettled(
@@ -362,11 +369,16 @@ class Roll:
 
     @property
     def _broker_canaries(self) -> set[int]:
-        """The brokers that could be watched as leaders. There are none once one has passed."""
+        """The brokers to watch, until one has passed. Only a broker with tiered storage passes for others with it."""
         entries = self._file.entries
-        if any(entry.canary == "passed" for entry in entries.values()):
+        passed = {one for one, entry in entries.items() if entry.canary == "passed"}
+        if self._tiered(passed):
             return set()
-        return {one for one in self._done if entries[one].canary is None and self._server(one).role != "controller"}
+        brokers = {one for one in self._done if entries[one].canary is None and self._server(one).role != "controller"}
+        return self._tiered(brokers) if passed else brokers
+
+    def _tiered(self, brokers: Collection[int]) -> set[int]:
+        return {one for one in brokers if self._has_tiered_storage.get(one)}
 
     @property
     def _voter_canaries(self) -> set[int]:
@@ -376,7 +388,9 @@ class Roll:
         return {one for one in self._done if self._server(one).role != "broker"}
 
     async def _watch_canaries(self) -> None:
-        """Watch the restarted voters, and the restarted brokers that lead. If none leads, a later round has to.
+        """Watch the restarted voters, and the restarted brokers that lead or have tiered storage.
+
+        If no broker leads, one of a later round has to.
 
         The watch must be unbroken, so it starts again after any trouble: no ISR can shrink without an active
         controller, and a leader that is elected again gives its followers the whole time once more.
@@ -389,8 +403,9 @@ class Roll:
             check = await self._see_canaries()
         led = check.replication.followed(self._broker_canaries)
         voters = self._voter_canaries
-        if led or voters:
-            check = await self._watch(led, voters, self._canary_s or check.watch_time_s(led, voters))
+        tiered = self._tiered(self._broker_canaries)
+        if led or voters or tiered:
+            check = await self._watch(led, voters, tiered, self._canary_s or check.watch_time_s(led, voters, tiered))
         for one, partitions in led.items():
             await self._require_commits(check, one, partitions)
         self._harm_since.pop("failure", None)
@@ -399,13 +414,16 @@ class Roll:
         # One slow follower stops nothing, but it leaves a doubt, so the next broker is watched too.
         is_doubtful = any(one in failed or check.replication.is_alone_somewhere(one) for one in led)
         self._file.change(led, canary="void" if is_doubtful else "passed")
+        self._file.change(tiered - led.keys(), canary="void")
 
-    async def _watch(self, led: dict[int, set[PartitionName]], voters: set[int], watch_s: float) -> Check:
+    async def _watch(
+        self, led: dict[int, set[PartitionName]], voters: set[int], tiered: set[int], watch_s: float
+    ) -> Check:
         """Check the cluster for this long. `led` keeps the partitions that each broker has led throughout."""
         # A supervisor can restart a crashed voter before the quorum reports it as silent, so its port is watched too.
         watchers = {one: StopWatcher(self._server(one).address) for one in voters}
         async with watching(watchers.values()):
-            self._report.watching(sorted(led), sorted(voters), watch_s)
+            self._report.watching(sorted(led), sorted(voters), watch_s, sorted(tiered))
             end = trio.current_time() + watch_s
             while True:
                 await trio.sleep_until(min(end, trio.current_time() + POLL_MAX_S))

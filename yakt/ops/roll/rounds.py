@@ -16,7 +16,7 @@ from yakt.metadata.reasons import ReasonCode
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow
 from yakt.net.address import Address
-from yakt.ops.brokers.description import REPLICA_LAG, DescribedCluster, Description
+from yakt.ops.brokers.description import REPLICA_LAG, TIERED_STORAGE, DescribedCluster, Description
 from yakt.ops.brokers.model import PartitionName
 from yakt.ops.roll.damage import Replication
 from yakt.queries import what_if
@@ -29,6 +29,8 @@ DEFAULT_LAG_MS = 30_000
 SHRINK_S = 2.0
 """The time that is allowed for a leader's request to shrink an ISR."""
 VOTER_WATCH_S = 1.5 * DEFAULT_LAG_MS / 1000 + SHRINK_S
+TIERED_WATCH_S = 135.0
+"""A broker with tiered storage stops if it cannot reach the topic __remote_log_metadata within 120 s of its start."""
 _EFFECTS = {"offline": "would be offline", "unclean": "could lose records", "below_min_isr": "would be under min ISR"}
 
 
@@ -189,13 +191,20 @@ class Check:
         lag_s = (int(reported) if reported.isdecimal() else DEFAULT_LAG_MS) / 1000
         return 1.5 * lag_s + min(lag_s / 2, SHRINK_S)
 
-    def watch_time_s(self, leaders: Collection[int], voters: Collection[int]) -> float:
-        """How long to watch these canaries together.
+    def has_tiered_storage(self) -> dict[int, bool]:
+        """Whether each broker that has answered runs with tiered storage, even if no topic uses it yet."""
+        reported = self.description.replication_configs
+        return {one: configs.get(TIERED_STORAGE, "").lower() == "true" for one, configs in reported.items()}
+
+    def watch_time_s(self, leaders: Collection[int], voters: Collection[int], tiered: Collection[int] = ()) -> float:
+        """How long to watch these canaries together. `tiered` are those with tiered storage.
 
         A short replica.lag.time.max.ms makes no controller crash sooner, so a voter gets the time of Kafka's default.
         The exception is a test cluster, whose brokers all drop their followers within a second.
         """
         times = [self.shrink_time_s(one) for one in leaders]
+        if tiered:
+            times.append(TIERED_WATCH_S)
         if voters:
             slowest = max(map(self.shrink_time_s, self.description.replication_configs), default=VOTER_WATCH_S)
             times.append(slowest if slowest < 1 else VOTER_WATCH_S)
