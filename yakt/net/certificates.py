@@ -4,6 +4,7 @@ import ipaddress
 import re
 import ssl
 from collections.abc import Collection, Iterator, Mapping
+from datetime import datetime
 from typing import Annotated, Any, TypeAlias
 
 from yakt.net.principal_rules import mapped_name
@@ -27,6 +28,7 @@ _KEYWORDS = {
     "0.9.2342.19200300.100.1.1": "UID",
 }
 """The attributes that have a short name in RFC 2253, by their object identifiers."""
+_UTC_TIME = 0x17
 _EXPLICIT_VERSION = 0xA0
 """The tag of a certificate's version in DER, which may be left out."""
 _OTHER_CA = "it is not signed by a trusted CA"
@@ -98,12 +100,26 @@ def subject_of(certificate: bytes) -> str:
     return ",".join(reversed(parts))
 
 
-def _subject(certificate: bytes) -> list[list[tuple[str, bytes, bytes]]]:
-    """The parts of the subject. Each attribute has its object identifier, and its value with and without its header."""
+def expiry_of(certificate: bytes) -> float:
+    """When a certificate in DER form ends, in seconds since 1970."""
+    _, _, validity = _fields(certificate)[3]
+    _, (tag, _, written) = _elements(validity)
+    text = written.decode()
+    if tag == _UTC_TIME:  # RFC 5280, 4.1.2.5: two digits stand for a year from 1950 to 2049.
+        text = ("19" if text >= "50" else "20") + text
+    return datetime.strptime(text, "%Y%m%d%H%M%S%z").timestamp()
+
+
+def _fields(certificate: bytes) -> list[tuple[int, bytes, bytes]]:
+    """The serial number, the algorithm, the issuer, the times, the subject, and so on."""
     [(_, _, whole)] = _elements(certificate)
     _, _, signed = next(_elements(whole))
-    fields = [element for element in _elements(signed) if element[0] != _EXPLICIT_VERSION]
-    _, _, subject = fields[4]  # after the serial number, the algorithm, the issuer and the times
+    return [element for element in _elements(signed) if element[0] != _EXPLICIT_VERSION]
+
+
+def _subject(certificate: bytes) -> list[list[tuple[str, bytes, bytes]]]:
+    """The parts of the subject. Each attribute has its object identifier, and its value with and without its header."""
+    _, _, subject = _fields(certificate)[4]
     parts = []
     for _, _, part in _elements(subject):
         attributes = [tuple(_elements(attribute)) for _, _, attribute in _elements(part)]

@@ -51,6 +51,8 @@ def nodes(goal, hosts, monkeypatch):
     nodes.conflicts.return_value = {}
     nodes.stored_defaults.return_value = StoredDefaults()
     nodes.cluster_acls.return_value = []
+    nodes.closed_ports.return_value = {}
+    nodes.metadata_level.return_value = 29
     nodes.quorum.return_value = Quorum(
         leader=1,
         voters={node.id: Voter(None, is_fetching=True) for node in goal.nodes},

@@ -173,7 +173,14 @@ class World:
         """The problem that has ended the run; "" if there was none."""
         run = _Run(self, directory, directory.goal(**options))
         rollout = Rollout(
-            goal=run.goal, hosts=run, cluster=run, roller=run, progress=run, store=run.store, ledger=directory.ledger
+            goal=run.goal,
+            hosts=run,
+            cluster=run,
+            roller=run,
+            progress=run,
+            store=run.store,
+            committed_texts=lambda _: [],
+            ledger=directory.ledger,
         )
         self.actions = []
         try:
@@ -439,6 +446,12 @@ class _Run:
 
     def stored_defaults(self, broker_ids):
         return StoredDefaults()
+
+    def metadata_level(self):
+        return 33
+
+    def closed_ports(self, nodes):
+        return {node: "its port" for node in nodes if node.host in self.world.no_line_port}
 
     def cluster_acls(self):
         return []

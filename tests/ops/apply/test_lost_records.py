@@ -150,7 +150,7 @@ def test_a_new_broker_is_compared_with_the_others(hosts, nodes):
     replace("User:CN=admin;", "")  # No lockout that all brokers have already is held against the new one.
     install(hosts)
     init("--add-brokers b4")
-    *_, new = read_directory(CLUSTER.absolute()).goal.brokers
+    *_, new = goal_of(read(CLUSTER.absolute())).brokers
     hosts.inspect.return_value[0][new] = Found(directories={"/var/lib/kafka/data/broker14": Directory()})
     append("log.retention.ms=168", "b4/server.properties")
     assert "b4: the new broker keeps less than another one, by log.retention.ms: 168 ms instead of 7 days" in dry_run()

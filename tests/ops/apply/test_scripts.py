@@ -74,7 +74,7 @@ def test_a_process_that_is_starting_or_stopping_is_not_called_down():
 )
 def test_a_directory_has_data_if_it_has_a_partition_a_log_or_a_snapshot(file, facts):
     write(f"data/{file}")
-    assert [line.split()[1] for line in run("inspect_directory '' data")] == ["inode", *facts]
+    assert [line.split()[1] for line in run("inspect_directory '' data")] == ["inode", *facts, "stray"]
 
 
 @pytest.mark.parametrize(
@@ -186,3 +186,31 @@ def test_a_switch_stops_no_server_whose_host_has_changed_since_the_plan(change, 
     [printed] = switch_broker(change)
     assert words in printed
     assert Path("etc/kafka/ca.pem").read_text() == "old"
+
+
+def test_an_own_file_in_a_subdirectory_is_installed_from_its_staged_name():
+    path = BROKER.config / "ssl/apps.p12"
+    write(f"run/yakt-apply/stage-run/kafka/{script_input._staged_name(path)}", "new")
+    write(f".{path}", "old")
+    assert run(f"copy_beside $PWD{path}; move_into_place $PWD{path}") == []
+    assert {file.name: file.read_text() for file in Path("etc/kafka/ssl").iterdir()} == {"apps.p12": "new"}
+
+
+@pytest.mark.parametrize(
+    ("name", "is_stray"),
+    [
+        ("lost+found", True),
+        ("backup", True),
+        *((name, False) for name in ("a.b-0", "a-0.5f-delete", "a-0.5f-stray", "remote-log-index-cache", ".snapshot")),
+    ],
+)
+def test_a_directory_that_is_no_partition_is_reported(name, is_stray):
+    write(f"data/{name}/file")
+    write("data/yakt-reserve")
+    assert run("first_stray_directory data") == [name] * is_stray
+
+
+def test_the_release_of_kafka_is_that_of_its_newest_client():
+    for name in ("kafka-clients-3.9.1.jar", "kafka-clients-4.10.0-test.jar", "kafka-clients-4.2.0.jar", "zstd-9.9.jar"):
+        write(f"opt/kafka/libs/{name}")
+    assert run("kafka_version") == ["4.10.0"]

@@ -15,6 +15,7 @@ from yakt.kafka import apis, codec
 from yakt.kafka.messages.connections import ApiVersionsRequest
 from yakt.metadata import acls
 from yakt.metadata.broker_configs import why_ignored, why_unusable
+from yakt.metadata.features import METADATA_VERSION
 from yakt.metadata.findings import Risk
 from yakt.metadata.reasons import ReasonCode
 from yakt.metadata.records import AccessControlEntryRecord
@@ -75,6 +76,26 @@ class LineCluster:
 
             of_all_brokers, *of_each = threads.map(configs_of, ["", *broker_ids])
         return StoredDefaults(of_all_brokers, dict(zip(broker_ids, of_each, strict=True)))
+
+    def metadata_level(self) -> int:
+        with self._asking() as client:
+            levels = {row.value("name", str): row.value("level", int) for row in client.ask("FEATURE LIST").rows}
+        return levels[METADATA_VERSION]
+
+    def closed_ports(self, nodes: Sequence[Server]) -> dict[Server, str]:
+        def why_closed(node: Server) -> str:
+            failures = []
+            for address in self._at(node):
+                try:
+                    socket.create_connection(address, REQUEST_S).close()
+                except OSError as exc:
+                    failures.append(f"{address} ({exc.strerror or 'no answer'})")
+                else:
+                    return ""
+            return " or ".join(failures)
+
+        with ThreadPoolExecutor() as threads:
+            return {node: why for node, why in zip(nodes, threads.map(why_closed, nodes), strict=True) if why}
 
     def cluster_acls(self) -> list[AccessControlEntryRecord]:
         with self._asking() as client:

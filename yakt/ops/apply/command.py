@@ -3,6 +3,7 @@
 import argparse
 import os
 import sys
+import time
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
@@ -18,6 +19,7 @@ from yakt.metadata.printable import printable
 from yakt.net import open_files
 from yakt.ops.apply import access, lost_records, report
 from yakt.ops.apply.cluster import LineCluster
+from yakt.ops.apply.git_history import committed_texts
 from yakt.ops.apply.goal import Goal
 from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.plan import Plan
@@ -29,9 +31,9 @@ from yakt.ops.apply.rollout import Rollout
 from yakt.ops.apply.wanted import goal_of
 from yakt.ops.apply.wheels import Wheels, read_wheels
 from yakt.ops.brokers import read_command
-from yakt.ops.directory import disk, ledger
+from yakt.ops.directory import disk, ledger, secrets_in_git, trusted_cas
 from yakt.ops.directory.logins import CA_FILE
-from yakt.ops.directory.paths import JOURNAL, STEPS
+from yakt.ops.directory.paths import GITIGNORE, JOURNAL, STEPS
 from yakt.ops.directory.reading import ClusterDirectory, read
 from yakt.ops.roll.command import parse_seconds
 
@@ -158,6 +160,7 @@ class _Run:
     ) -> None:
         self._arguments = arguments
         self._directory = directory
+        self._goal = goal
         self._hosts = hosts
         self._cluster = cluster
         self._progress = PrintedProgress(arguments.timeout)
@@ -169,6 +172,7 @@ class _Run:
             roller=self._roller,
             progress=self._progress,
             store=partial(ledger.store, directory.layout.directory),
+            committed_texts=partial(committed_texts, directory.layout.directory),
             ledger=directory.ledger,
         )
 
@@ -176,7 +180,7 @@ class _Run:
         """Raises StoppedError only before anything has changed."""
         self._progress.say("Inspecting the hosts")
         plan = self._rollout.survey()
-        has_work = self._show(plan)
+        has_work = not plan.strangers and self._show(plan)
         if reasons := refusals(plan, self._rollout.ledger):
             raise StoppedError("\n".join(reasons))
         if self._arguments.dry_run:
@@ -186,6 +190,7 @@ class _Run:
 
         is_first_start = plan.is_new_cluster
         try:
+            self._ignore_own_files()
             self._roller.forget_other_rolls()
             plan = self._rollout.carry_out(plan)
         except (YaktError, OSError) as exc:
@@ -211,9 +216,25 @@ class _Run:
         for line in report.lockouts(plan, self._directory.layout.rotation, self._directory.other_logins):
             self._progress.say(line)
         corrections = (correction.text for correction in self._directory.corrections)
-        for warning in (*corrections, *report.warnings(plan)):
+        of_authorities = trusted_cas.warnings(self._directory.layout, self._directory.files)
+        for warning in (
+            *corrections,
+            *of_authorities,
+            *report.file_warnings(plan, time.time()),
+            *report.warnings(plan),
+        ):
             _complain(f"warning: {warning}")
         return plan.has_work or has_roll
+
+    def _ignore_own_files(self) -> None:
+        """A user who adds a key store runs no `yakt init`, which would add its pattern too."""
+        directory = self._directory
+        present = directory.files.get(GITIGNORE, "")
+        if any(setup.own_paths for setup in self._goal.servers.values()):
+            wanted = secrets_in_git.wanted_patterns(directory.layout, directory.files)
+            text = secrets_in_git.with_patterns(present, wanted, directory.unedited.get(GITIGNORE, ""))
+            if text != present:
+                disk.replace(directory.layout.directory / GITIGNORE, text)
 
     def _is_old_key_rejected(self, plan: Plan) -> bool:
         """A dry run's part of the last check of a rotation, which a broker with all its files can still fail."""
@@ -254,7 +275,8 @@ class _Run:
     def _conclude(self, plan: Plan) -> int:
         skipped = sorted({*plan.goal.skip, *(server.host for server in plan.left_out)})
         if not skipped:
-            self._progress.say("All hosts match the directory.")
+            exception = ", except for the files that the warnings name" if plan.kept_files else ""
+            self._progress.say(f"All hosts match the directory{exception}.")
             return DONE
         if not self._arguments.dry_run:
             for line in report.plan_lines(plan):

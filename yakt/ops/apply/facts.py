@@ -36,6 +36,8 @@ class Directory:
     """The contents of meta.properties."""
     has_metadata_log: bool = False
     has_partitions: bool = False
+    stray_directory: str = ""
+    """The name of a subdirectory that is not Kafka's, such as lost+found."""
 
     @property
     def has_data(self) -> bool:
@@ -59,6 +61,11 @@ class Found:
     has_stray_process: bool = False
     """Whether the server runs outside its service."""
     release: Release | None = None
+    kafka_version: str = ""
+    """That of the jars in /opt/kafka, such as 4.1.1; empty if it is unknown."""
+    missing_files: Sequence[str] = ()
+    """The stores and keytabs that the wanted settings name, and that neither the host nor the directory has."""
+    has_noexec_temporary_directory: bool = False
     lacks: Sequence[str] = ()
     """The software that the host needs."""
 
@@ -127,6 +134,10 @@ class Facts:
     why_no_quorum: str = ""
     conflicts: Mapping[Server, str] = attrs.Factory(dict)
     """What nodes report about logs that contradict one another."""
+    closed_ports: Mapping[Server, str] = attrs.Factory(dict)
+    """Without a quorum: why this machine cannot connect to the line port of each of these running nodes."""
+    metadata_level: int | None = None
+    """The cluster's metadata.version. None if the quorum has not told, or if no broker changes."""
     stored: StoredDefaults | None = None
     """None if the quorum has not told."""
     cluster_acls: Sequence[AccessControlEntryRecord] | None = None

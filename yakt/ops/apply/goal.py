@@ -39,6 +39,8 @@ class Setup:
     """The data directories. The first has the metadata log."""
     authorities: Sequence[Authority] = ()
     """The CAs in `ca.pem`. The first has signed the server's certificate."""
+    own_paths: Sequence[Path] = ()
+    """Those of the files that are the user's own, such as another listener's key store."""
     config: Config | None = attrs.field(default=None, repr=False)
     """A node's settings. None if this release cannot read them."""
     properties: Mapping[str, str] = attrs.field(factory=dict, repr=False)
@@ -68,6 +70,8 @@ class Goal:
     """The rotation's stage, as the ledger records it."""
     retiring_authorities: frozenset[str] = frozenset()
     """The digests of the CAs that the last rotation replaces."""
+    file_problems: Mapping[Server, Mapping[Path, str]] = attrs.Factory(dict)
+    """Why a server could not use one of its own files. That matters only if the run would make it read that file."""
     administrator: bytes | None = attrs.field(default=None, repr=False)
     """The certificate with which the run logs in, in DER form."""
     release: Release | None = None

@@ -15,6 +15,7 @@ from yakt.metadata.printable import printable
 from yakt.ops.apply import script_input
 from yakt.ops.apply.facts import Directory, Found, Process, Service
 from yakt.ops.apply.goal import Goal, Release, Server, Setup
+from yakt.ops.apply.journal_excerpt import excerpt
 from yakt.ops.apply.plan import Switch
 from yakt.ops.apply.ports import StoppedError
 from yakt.ops.apply.setups import setup_of
@@ -111,8 +112,8 @@ class SshHosts:
         self._in_parallel(create, servers)
 
     def journal(self, server: Server) -> str:
-        """The last lines that the server has logged."""
-        return self._run(server, "show_journal")
+        """The last lines that the server has logged, without those that tell nothing about a failure."""
+        return excerpt(self._run(server, "show_journal"))
 
     def _log_in(self, host: str) -> None:
         """A jump host drops logins beyond its MaxStartups, which is ten at once by default, so those are repeated."""
@@ -141,7 +142,9 @@ class SshHosts:
     def _inspect(self, server: Server) -> Found:
         ask = partial(self._shells[server.host].run, timeout_s=ANSWER_S)
         facts = _facts(ask(f"{script_input.for_server(self._goal, server, self._run_id)}\ninspect_server"))
-        files = {path: _text(encoded) for path in server.role.files(server.id) for encoded in facts[str(path)]}
+        files = {
+            path: _text(encoded) for path in script_input.files_of(self._goal, server) for encoded in facts[str(path)]
+        }
         setup = setup_of(server.role, files)
 
         # The installed settings may be those of an earlier server on this host.
@@ -161,6 +164,9 @@ class SshHosts:
             has_machine_record=bool(facts["record"]),
             has_stray_process=bool(facts["stray"]),
             release=Release(release[0], release[-1]) if release else None,
+            kafka_version="".join(facts["kafka"][:1]),
+            missing_files=facts["missing"],
+            has_noexec_temporary_directory=bool(facts["noexec"]),
             lacks=facts["lacks"],
         )
 
@@ -169,7 +175,7 @@ class SshHosts:
         self._run(server, *script_input.staging_commands(self._goal, switch, self._run_id))
         if switch.needs_release and self._wheels is not None:
             self._stage_release(server, self._wheels)
-        self._run(server, script_input.for_switch(self._goal, switch), script_input.check_command(self._goal, server))
+        self._run(server, script_input.for_switch(self._goal, switch), script_input.check_command(server))
 
     def _stage_release(self, node: Server, wheels: Wheels) -> None:
         release = wheels.release
@@ -217,6 +223,7 @@ def _directory(facts: defaultdict[str, list[str]], number: int) -> Directory:
         meta=broker_files.properties_in(_text(meta[0])) if meta else None,
         has_metadata_log=bool(facts[f"metadata{number}"]),
         has_partitions=bool(facts[f"partitions{number}"]),
+        stray_directory="".join(facts[f"stray{number}"][:1]),
     )
 
 

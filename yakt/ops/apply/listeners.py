@@ -10,6 +10,8 @@ from yakt.image.access import AccessRules
 from yakt.metadata.acls import ANONYMOUS
 from yakt.net.certificates import principal_of
 from yakt.ops.apply.goal import Setup
+from yakt.ops.directory import broker_files
+from yakt.ops.directory.broker_files import of_listener, protocol_of
 
 AUTHORIZER = "authorizer.class.name"
 ALLOW_EVERYONE = "allow.everyone.if.no.acl.found"
@@ -84,20 +86,20 @@ def _of_node(node: Config, protocol: str, *, asks_for_certificate: bool) -> List
 
 def inter_broker_listener(properties: Mapping[str, str]) -> Listener | None:
     """Where the other brokers and the administrator log in. None if a plug-in or a config provider decides."""
-    name = _inter_broker_name(properties)
+    name = broker_files.inter_broker_listener(properties)
     authorizer = properties.get(AUTHORIZER, "")
     super_users = properties.get("super.users", "")
-    mapping = _of_listener(properties, name, "ssl.principal.mapping.rules") or "DEFAULT"
-    has_plug_in = authorizer not in ("", _STANDARD_AUTHORIZER) or _of_listener(
+    mapping = of_listener(properties, name, "ssl.principal.mapping.rules") or "DEFAULT"
+    has_plug_in = authorizer not in ("", _STANDARD_AUTHORIZER) or of_listener(
         properties, name, "principal.builder.class"
     )
     if not properties or has_plug_in or "${" in super_users + mapping:
         return None
 
     rules = AccessRules(frozenset(user.strip() for user in super_users.split(";")), allows_everyone(properties))
-    asks_for_certificate = _of_listener(properties, name, "ssl.client.auth").lower() in ("required", "requested")
+    asks_for_certificate = of_listener(properties, name, "ssl.client.auth").lower() in ("required", "requested")
     return Listener(
-        protocol=_protocol(properties, name),
+        protocol=protocol_of(properties, name),
         mapping=mapping if asks_for_certificate else None,
         anonymous=ANONYMOUS,
         rules=rules if authorizer else None,
@@ -117,30 +119,13 @@ def login_at_nodes(broker: Setup) -> Login:
 
 def login_at_brokers(broker: Setup) -> Login:
     """How a broker connects to the leaders of its partitions."""
-    return _login(broker, _inter_broker_name(broker.properties), "sasl.mechanism.inter.broker.protocol")
+    return _login(broker, broker_files.inter_broker_listener(broker.properties), "sasl.mechanism.inter.broker.protocol")
 
 
 def _login(broker: Setup, listener: str, mechanism_key: str) -> Login:
     properties = broker.properties
-    key_store = _of_listener(properties, listener, "ssl.keystore.location")
+    key_store = of_listener(properties, listener, "ssl.keystore.location")
     mechanism = properties.get(mechanism_key, "GSSAPI").upper()
     jaas = properties.get(f"listener.name.{listener.lower()}.{mechanism.lower()}.sasl.jaas.config", "")
     user = re.search(r'\busername\s*=\s*"([^"\\$]+)"', jaas) if mechanism in _PASSWORD_MECHANISMS else None
-    return Login(_protocol(properties, listener), broker.certificates.get(key_store), user[1] if user else None)
-
-
-def _inter_broker_name(properties: Mapping[str, str]) -> str:
-    return properties.get("inter.broker.listener.name") or properties.get("security.inter.broker.protocol", "PLAINTEXT")
-
-
-def _protocol(properties: Mapping[str, str], listener: str) -> str:
-    """Without an entry in the map, a listener is named after its protocol, or is that of the controllers."""
-    for entry in properties.get("listener.security.protocol.map", "").upper().split(","):
-        name, _, protocol = entry.rpartition(":")
-        if name.strip() == listener.upper():
-            return protocol.strip()
-    return listener.upper() if listener.upper() in ("SSL", "SASL_SSL", "SASL_PLAINTEXT") else "PLAINTEXT"
-
-
-def _of_listener(properties: Mapping[str, str], listener: str, key: str) -> str:
-    return properties.get(f"listener.name.{listener.lower()}.{key}", properties.get(key, ""))
+    return Login(protocol_of(properties, listener), broker.certificates.get(key_store), user[1] if user else None)

@@ -8,6 +8,7 @@ from typing import Any
 import attrs
 import tomli
 
+from yakt.config.settings import Config
 from yakt.ops.apply import disks
 from yakt.ops.apply.facts import Facts, Found, Process, Service
 from yakt.ops.apply.goal import Goal, Server, Setup
@@ -50,6 +51,10 @@ class Plan:
     left_out: Mapping[Server, str]
     """The servers that the run does not touch, with the reason."""
     switches: Mapping[Server, Switch]
+    kept_files: Mapping[Server, Sequence[Path]]
+    """The user's own files that differ on a host, and stay there because no run has installed them."""
+    strangers: Sequence[Server]
+    """The servers whose service is running, but for something other than this cluster."""
     new_voters: Sequence[Server]
     old_voter_ids: Sequence[int]
     retirements: Sequence[Server]
@@ -110,6 +115,11 @@ def make_plan(goal: Goal, facts: Facts, ledger: Ledger) -> Plan:
 
     left_out = {}
     switches = {}
+    kept_files = {
+        server: _kept_files(goal, server, found, ledger)
+        for server, found in facts.found.items()
+        if server in goal.servers
+    }
     for server in goal.servers:
         if reason := _why_left_out(goal, server, facts):
             left_out[server] = reason
@@ -118,7 +128,7 @@ def make_plan(goal: Goal, facts: Facts, ledger: Ledger) -> Plan:
                 f"it was unregistered. If it is decommissioned, delete {server.host}/server.properties and "
                 f"admin/broker{server.id}.*; otherwise start it by hand"
             )
-        elif switch := _switch(goal, server, facts.found[server], is_new_cluster=is_new_cluster):
+        elif switch := _switch(goal, server, facts.found[server], kept_files[server], is_new_cluster=is_new_cluster):
             switches[server] = switch
 
     voters = {} if facts.quorum is None else facts.quorum.voters
@@ -129,6 +139,10 @@ def make_plan(goal: Goal, facts: Facts, ledger: Ledger) -> Plan:
         is_new_cluster=is_new_cluster,
         left_out=left_out,
         switches=switches,
+        kept_files={server: paths for server, paths in kept_files.items() if paths and server not in left_out},
+        strangers=[
+            server for server in goal.servers if server not in left_out and _is_stranger(goal, server, facts, ledger)
+        ],
         new_voters=[node for node in goal.nodes if node not in left_out and _lacks_vote(goal, node, facts)],
         old_voter_ids=sorted(voters.keys() & goal.removed_ids),
         retirements=[server for server in goal.departures if _needs_retirement(goal, server, facts, ledger)],
@@ -161,10 +175,26 @@ def _is_decommissioned(goal: Goal, server: Server, facts: Facts, ledger: Ledger)
     return not is_still_trying and not is_moving_here
 
 
-def _switch(goal: Goal, server: Server, found: Found, *, is_new_cluster: bool) -> Switch | None:
+def _kept_files(goal: Goal, server: Server, found: Found, ledger: Ledger) -> list[Path]:
+    """YAKt 0.10.0 did not install these files, so the host's may be newer than the directory's."""
+    if server.host in goal.overwrite:
+        return []
+    wanted = goal.servers[server]
+    installed = {path: found.setup.files[path] for path in wanted.own_paths if path in found.setup.files}
+    return [path for path, text in installed.items() if text != wanted.files[path] and not ledger.knows(text)]
+
+
+def _is_stranger(goal: Goal, server: Server, facts: Facts, ledger: Ledger) -> bool:
+    found = facts.found[server]
+    return found.is_running and not _is_of_this_cluster(goal, server, found, ledger)
+
+
+def _switch(goal: Goal, server: Server, found: Found, kept: Sequence[Path], *, is_new_cluster: bool) -> Switch | None:
     wanted = goal.servers[server]
     is_node = server.role == NODE
-    files = tuple(path for path, text in wanted.files.items() if found.setup.files.get(path) != text)
+    files = tuple(
+        path for path, text in wanted.files.items() if found.setup.files.get(path) != text and path not in kept
+    )
     needs_release = is_node and goal.release is not None and goal.release != found.release
     new_directories = disks.unformatted(wanted, found)
 
@@ -192,12 +222,19 @@ def _switch(goal: Goal, server: Server, found: Found, *, is_new_cluster: bool) -
 
 def _is_reloaded(path: Path, wanted: Setup, installed: Setup) -> bool:
     """Whether a running node picks up this change of one of its files."""
+    if path in wanted.own_paths:
+        return wanted.config is not None and path in _reloaded_files(wanted.config)
     if path != NODE.settings:
         return path.suffix in (".pem", ".key")
     try:
         return _read_at_start(wanted.files[path]) == _read_at_start(installed.files.get(path, ""))
     except ValueError:
         return False
+
+
+def _reloaded_files(config: Config) -> list[Path]:
+    of_tls = [] if config.tls is None else [config.tls.certificate, config.tls.key, config.tls.authorities]
+    return of_tls if config.kerberos is None else [*of_tls, config.kerberos.keytab]
 
 
 def _read_at_start(text: str) -> dict[str, Any]:

@@ -56,6 +56,12 @@ class Cluster(Protocol):
     def stored_defaults(self, broker_ids: Sequence[int]) -> StoredDefaults:
         """The stored configs of all brokers, and those of each of these."""
 
+    def metadata_level(self) -> int:
+        """The cluster's metadata.version."""
+
+    def closed_ports(self, nodes: Sequence[Server]) -> dict[Server, str]:
+        """The address and the error of each of these nodes whose line port takes no connection. Raises nothing."""
+
     def cluster_acls(self) -> list[AccessControlEntryRecord]:
         """The ACLs that apply to the cluster."""
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from yakt.ops.apply import access, disks, lost_records
+from yakt.ops.apply import access, disks, fitness, lost_records
 from yakt.ops.apply.facts import Found
 from yakt.ops.apply.goal import Authority, Goal, Server
 from yakt.ops.apply.harm import refused_slips
@@ -21,12 +21,18 @@ def refusals(plan: Plan, ledger: Ledger) -> list[str]:
         for host, why in plan.facts.unreachable.items()
         if host in needed_hosts
     ]
+
+    # All other advice takes the running servers for this cluster's, and would have the user stop or overwrite them.
+    if plan.strangers:
+        return [*reasons, *(_stranger(goal, server) for server in plan.strangers)]
+
     for server in plan.servers:
         found = plan.facts.found[server]
         problems = [
             *_unfit_host(goal, server, found),
             *_other_server(goal, server, found),
             *_unknown_files(goal, server, found, ledger),
+            *fitness.problems(plan, server),
             *_unfit_authorities(goal, server, found),
             *_missing_data(plan, server, found),
             *_voting_without_disk(plan, server, found),
@@ -34,6 +40,15 @@ def refusals(plan: Plan, ledger: Ledger) -> list[str]:
         reasons += [f"{server}: {problem}" for problem in problems]
     reasons += refused_slips([*lost_records.harms(plan), *access.harms(plan)], goal.accept)
     return [*reasons, *_unknown_voters(plan), *_unknown_brokers(plan), *_conflicts(plan), *_no_way_to_a_quorum(plan)]
+
+
+def _stranger(goal: Goal, server: Server) -> str:
+    return (
+        f"{server}: the service {server.role.unit} runs on this host, but neither its files nor its disks have the id "
+        f"{goal.cluster_id}, so it may serve another cluster. Leave it running. Check that this is the right "
+        f"directory, and where `ssh {server.host}` leads. A host becomes free for this cluster only when its owner "
+        "has stopped that service"
+    )
 
 
 def _unfit_host(goal: Goal, server: Server, found: Found) -> Iterator[str]:
@@ -66,12 +81,13 @@ def _unknown_files(goal: Goal, server: Server, found: Found, ledger: Ledger) -> 
     unknown = [
         describe_file(path, found.setup, wanted)
         for path, text in found.setup.files.items()
-        if text != wanted.files[path] and not ledger.knows(text)
+        if text != wanted.files[path] and not ledger.knows(text) and path not in wanted.own_paths
     ]
     if unknown and server.host not in goal.overwrite:
         yield (
             f"this directory has never had the host's {', '.join(unknown)}. If another copy of the directory is "
-            f"newer, use that one. Otherwise copy the host's file here, or discard it with --overwrite {server.host}"
+            "newer, pull its commits or use that copy. Otherwise copy the host's file here, or discard "
+            f" it with --overwrite {server.host}"
         )
 
 
@@ -166,6 +182,13 @@ def _no_way_to_a_quorum(plan: Plan) -> Iterator[str]:
             f"{hosts}: the cluster has had data, but none of these nodes has its log. Mount their disks, or restore "
             "one node (docs/backups.md)"
         )
+    elif all(node in facts.closed_ports for node in plan.nodes) and plan.nodes:
+        for node in plan.nodes:
+            yield (
+                f"{node}: it runs, but this machine cannot connect to {facts.closed_ports[node]}. The cluster may be "
+                "healthy, so leave it running. Open that port for this machine, or run the command on one that reaches "
+                "it. If the node does not listen there, `journalctl -u yakt` on its host tells why"
+            )
     elif all(facts.found[node].is_running for node in plan.nodes):
         yield (
             f"{hosts}: no node can be started, and the quorum does not answer, so no restart is known to be safe: "

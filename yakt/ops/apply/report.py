@@ -4,13 +4,14 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from yakt.ops.apply import access, lost_records
+from yakt.ops.apply import access, lost_records, stores
 from yakt.ops.apply.goal import Setup
-from yakt.ops.apply.harm import harm_lines
+from yakt.ops.apply.harm import Harm, harm_lines
 from yakt.ops.apply.plan import Action, Plan, Switch
 from yakt.ops.directory import merging
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.layout import Rotation
+from yakt.ops.directory.own_files import source_of
 
 _SETTING = re.compile(r"[a-z][a-z0-9_-]*(\.[A-Za-z0-9_-]+)+|listeners")
 """A line of a key or a password that has lost its backslash is read as a name, too."""
@@ -62,9 +63,34 @@ def describe_file(path: Path, installed: Setup, wanted: Setup) -> str:
     return f"{path.name} ({', '.join(keys)})" if keys else path.name
 
 
+def file_warnings(plan: Plan, now: float) -> Iterator[str]:
+    """The user's own files that stay as they are on a host, and their certificates that end soon."""
+    for server, paths in plan.kept_files.items():
+        for path in paths:
+            yield (
+                f"{server}: {path} differs from {source_of(server.role, server.host, path)}, but no run of this "
+                "directory has installed it, so it stays. Copy it into the directory, or replace it with --overwrite "
+                f"{server.host}"
+            )
+
+    expiring = []
+    for server in plan.servers:
+        wanted = plan.goal.servers[server]
+        for path in wanted.own_paths:
+            setup = plan.facts.found[server].setup if path in plan.kept_files.get(server, ()) else wanted
+            if warning := stores.expiry_warning(setup.files[path], now):
+                expiring.append(Harm(server, f"{path} {warning}: put a renewed file into the host's directory"))
+    yield from harm_lines(expiring)
+
+
 def warnings(plan: Plan) -> Iterator[str]:
     """What the run cannot put right."""
     facts = plan.facts
+    if noexec := [broker.host for broker in plan.brokers if facts.found[broker].has_noexec_temporary_directory]:
+        yield (
+            f"{', '.join(noexec)}: /tmp is mounted with noexec, so writes with zstd or Snappy fail unless Java has "
+            "another temporary directory: see docs/apply.md#a-checklist-for-production"
+        )
     for server in plan.goal.departures:
         if why := facts.unreachable.get(server.host):
             yield (

@@ -9,15 +9,16 @@
 Only systemd or the quorum can call a server down. That this machine cannot reach a server says nothing.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 
 import attrs
 from msgspec.structs import replace
 
 from yakt.ops.apply import lost_records
-from yakt.ops.apply.facts import Facts, Process, Quorum, Registration, StoredDefaults
+from yakt.ops.apply.facts import Facts, Found, Process, Quorum, Registration, StoredDefaults
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Action, Plan, Switch, make_plan
 from yakt.ops.apply.ports import Cluster, Hosts, NotYetError, Progress, Roller, StoppedError
@@ -38,6 +39,7 @@ class Rollout:
     _roller: Roller
     _progress: Progress
     _store: Callable[[Ledger], None]
+    _committed_texts: Callable[[Mapping[Path, str]], Sequence[str]]
     ledger: Ledger
     has_changed_servers: bool = False
     _prepared: dict[Server, Switch] = attrs.Factory(dict)
@@ -48,6 +50,7 @@ class Rollout:
         departures = [server for server in self._goal.departures if str(server) not in self.ledger.retired]
         servers = [server for server in (*self._goal.servers, *departures) if server.host not in self._goal.skip]
         found, unreachable = self._hosts.inspect(servers)
+        self._recall_settings(found)
         facts = Facts(found=found, unreachable=unreachable, why_no_quorum="no node that may be asked is running")
 
         if running := [server for server in found if server.role == NODE and found[server].is_running]:
@@ -55,9 +58,22 @@ class Rollout:
             try:
                 facts = attrs.evolve(facts, quorum=self._cluster.quorum())
             except NotYetError as exc:
-                facts = attrs.evolve(facts, why_no_quorum=str(exc))
+                facts = attrs.evolve(facts, why_no_quorum=str(exc), closed_ports=self._cluster.closed_ports(running))
         plan = make_plan(self._goal, facts, self.ledger)
         return plan if facts.quorum is None else self._with_stored_settings(plan)
+
+    def _recall_settings(self, found: Mapping[Server, Found]) -> None:
+        """Let the ledger know the hosts' settings that a colleague has committed. A run without those asks nobody."""
+        unknown = {
+            Path(server.host, path.name): text
+            for server, wanted in self._goal.servers.items()
+            for path, text in (found[server].setup.files.items() if server in found else ())
+            if path in (server.role.settings, server.role.unit_file)
+            and text != wanted.files[path]
+            and not self.ledger.knows(text)
+        }
+        if unknown:
+            self.ledger = self.ledger.with_texts(self._committed_texts(unknown))
 
     def _with_stored_settings(self, plan: Plan) -> Plan:
         """Add what decides whether the new files do harm. Whatever this login may not read stays unknown."""
@@ -67,6 +83,9 @@ class Rollout:
         if plan.switches:
             with suppress(NotYetError):
                 facts = attrs.evolve(facts, cluster_acls=self._cluster.cluster_acls())
+        if any(broker in plan.switches for broker in plan.brokers):
+            with suppress(NotYetError):
+                facts = attrs.evolve(facts, metadata_level=self._cluster.metadata_level())
         return attrs.evolve(plan, facts=facts)
 
     def _stored_defaults(self, plan: Plan) -> StoredDefaults:

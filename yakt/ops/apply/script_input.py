@@ -8,7 +8,7 @@ from functools import cache
 from importlib import resources
 from pathlib import Path
 
-from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.apply.plan import Switch
 from yakt.ops.directory import broker_files, installation
 from yakt.ops.directory.formats import decoded
@@ -24,6 +24,11 @@ def stage_of(server: Server, run_id: str) -> Path:
     return RUN / f"stage-{run_id}" / server.role.unit
 
 
+def files_of(goal: Goal, server: Server) -> list[Path]:
+    """The files that a run compares and installs. A server that has left has only those of its role."""
+    return [*server.role.files(server.id), *goal.servers.get(server, Setup()).own_paths]
+
+
 def session_script(host: str, run_id: str, switch_wait_s: float) -> str:
     """Load all functions into a root shell, and lock its host."""
     variables = _variables({"RUN": RUN, "RUN_ID": run_id, "HOST": host, "SWITCH_WAIT_S": int(switch_wait_s)})
@@ -34,6 +39,7 @@ def for_server(goal: Goal, server: Server, run_id: str) -> str:
     """The lines that precede every call about this server."""
     role = server.role
     stage = stage_of(server, run_id)
+    wanted = goal.servers.get(server, Setup())
     variables = {
         "CLUSTER_ID": goal.cluster_id,
         "ROLE": role.name,
@@ -43,7 +49,9 @@ def for_server(goal: Goal, server: Server, run_id: str) -> str:
         "EXTRAS": installation.EXTRAS,
         "STATE": role.state,
         "SETTINGS": role.settings,
-        "FILES": _list(role.files(server.id)),
+        "FILES": _list(files_of(goal, server)),
+        "OWN_FILES": _list(wanted.own_paths),
+        "NEEDED_FILES": _list(_needed_from_host(wanted)),
         "READ_AT_START": role.settings if role == NODE else _list(role.files(server.id)),
         "MACHINE_RECORD": installation.machine_record(server.id),
         "RETIRED": role.config / ".retired",
@@ -84,7 +92,7 @@ def staging_commands(goal: Goal, switch: Switch, run_id: str) -> Iterator[str]:
     """Stage the server's files, and the script `switch`, whose argument is the function to run."""
     server = switch.server
     files = goal.servers[server].files
-    texts = {path.name: text for path, text in files.items()}
+    texts = {_staged_name(path): text for path, text in files.items()}
     if server.role == NODE:
         texts["checked-node.toml"] = _with_staged_keys(files, stage_of(server, run_id))
     else:
@@ -100,14 +108,9 @@ def staging_commands(goal: Goal, switch: Switch, run_id: str) -> Iterator[str]:
     yield stage_file("switch", "root", script.encode())
 
 
-def check_command(goal: Goal, server: Server) -> str:
+def check_command(server: Server) -> str:
     """The command that checks the staged files."""
-    if server.role == NODE:
-        return "check_node"
-    wanted = goal.servers[server]
-    stores = {path.strip() for key, path in wanted.properties.items() if key.endswith("store.location")}
-    plain_paths = {path for path in stores if path.startswith("/") and "${" not in path}
-    return shlex.join(["check_broker", *sorted(path for path in plain_paths if Path(path) not in wanted.files)])
+    return f"check_{server.role.name}"
 
 
 def reserve_command(goal: Goal, server: Server) -> str:
@@ -120,10 +123,23 @@ def stage_file(name: str, owner: str, content: bytes) -> str:
     return shlex.join(["stage_file", name, owner, base64.b64encode(content).decode()])
 
 
+def _needed_from_host(wanted: Setup) -> list[str]:
+    """The key stores, trust stores and keytabs that a broker's settings name, and that the directory lacks."""
+    paths = {path for key, path in wanted.properties.items() if key.endswith("store.location")}
+    paths.update(path for value in wanted.properties.values() for path in re.findall(r'keyTab *= *"([^"]+)"', value))
+    plain_paths = {path for path in paths if path.startswith("/") and "${" not in path and path.isprintable()}
+    return sorted(path for path in plain_paths if Path(path) not in wanted.files)
+
+
+def _staged_name(path: Path) -> str:
+    """The stage has no subdirectories. `staged` in scripts/common.sh gives the same name."""
+    return path.name if path == NODE.unit_file else "%".join(path.parts[3:])
+
+
 def _with_staged_keys(files: Mapping[Path, str], stage: Path) -> str:
     text = decoded(files[NODE.settings])
     for path in files:
-        text = re.sub(rf"""(?<=["']){re.escape(str(path))}(?=["'])""", str(stage / path.name), text)
+        text = re.sub(rf"""(?<=["']){re.escape(str(path))}(?=["'])""", str(stage / _staged_name(path)), text)
     return text
 
 

@@ -4,8 +4,11 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+import attrs
+
 from yakt.config.file import parse_config
 from yakt.errors import ConfigError
+from yakt.ops.apply import stores
 from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.apply.keys import key_problems
 from yakt.ops.apply.ports import StoppedError
@@ -13,6 +16,7 @@ from yakt.ops.apply.setups import first_certificate, setup_of
 from yakt.ops.directory import broker_files, ledger, logins, pem
 from yakt.ops.directory.formats import decoded, digest
 from yakt.ops.directory.installation import BROKER, NODE
+from yakt.ops.directory.own_files import own_files
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, Files
 from yakt.ops.directory.reading import ClusterDirectory
 from yakt.ops.directory.recovery import old_backups
@@ -34,9 +38,11 @@ def goal_of(directory: ClusterDirectory) -> Goal:
 
     servers = [Server(NODE, node.id, node.host) for node in layout.nodes]
     servers += [Server(BROKER, broker.id, broker.host) for broker in layout.brokers]
+    setups = {server: _wanted_setup(path, server, files) for server in servers}
     goal = Goal(
         cluster_id=layout.cluster_id,
-        servers={server: _wanted_setup(path, server, files) for server in servers},
+        servers=setups,
+        file_problems={server: stores.problems(setup) for server, setup in setups.items()},
         removed_ids=layout.removed_ids,
         departures=[server for server in _departures(files) if server not in servers],
         stage=ledger.stage_of(layout.rotation, files),
@@ -54,7 +60,9 @@ def _wanted_setup(directory: Path, server: Server, files: Files) -> Setup:
         if source not in files:
             advice = f"copy the whole directory, since git carries no keys, or {_UPDATE}"
             raise StoppedError(f"{directory / source} is missing: {advice}")
-    return setup_of(server.role, {path: files[source] for path, source in sources.items()})
+    own = own_files(server.role, server.id, server.host, files)
+    setup = setup_of(server.role, {path: files[source] for path, source in (sources | own).items()})
+    return attrs.evolve(setup, own_paths=list(own))
 
 
 def _departures(files: Files) -> Iterator[Server]:

@@ -56,6 +56,31 @@ def inter_broker_port(properties: Mapping[str, str]) -> int:
     return int(found[1]) if found else BROKER_PORT
 
 
+def inter_broker_listener(properties: Mapping[str, str]) -> str:
+    """The name of the listener between the brokers."""
+    return properties.get("inter.broker.listener.name") or properties.get("security.inter.broker.protocol", "PLAINTEXT")
+
+
+def protocol_of(properties: Mapping[str, str], listener: str) -> str:
+    """Without an entry in the map, a listener is named after its protocol, or is that of the controllers."""
+    for entry in properties.get("listener.security.protocol.map", "").upper().split(","):
+        name, _, protocol = entry.rpartition(":")
+        if name.strip() == listener.upper():
+            return protocol.strip()
+    return listener.upper() if listener.upper() in ("SSL", "SASL_SSL", "SASL_PLAINTEXT") else "PLAINTEXT"
+
+
+def of_listener(properties: Mapping[str, str], listener: str, key: str) -> str:
+    """The listener's own value of a setting, or else the general one; empty if there is neither."""
+    return properties.get(f"listener.name.{listener.lower()}.{key}", properties.get(key, ""))
+
+
+def listener_names(properties: Mapping[str, str]) -> list[str]:
+    """The listeners at which the broker serves."""
+    listeners = properties.get("listeners", "").split(",")
+    return [listener.partition("://")[0].strip() for listener in listeners if listener.strip()]
+
+
 def hosts_in(listeners: str) -> list[str]:
     """The host of each listener. It is empty for a listener without a particular, valid host."""
     return [_host(_ADDRESS.search(listener)) for listener in listeners.split(",") if listener.strip()]

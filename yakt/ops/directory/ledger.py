@@ -15,10 +15,12 @@ from yakt.ops.directory.formats import digest
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.layout import Layout, Rotation
 from yakt.ops.directory.logins import CA_FILE
+from yakt.ops.directory.own_files import own_files
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, GITIGNORE, LEDGER, Files
+from yakt.ops.directory.secrets_in_git import with_patterns
 
 DIGESTS_MAX = 100_000
-_IGNORED = (LEDGER.name, "*.roll")
+_IGNORED = f"{LEDGER.name}\n*.roll\n"
 
 
 class Ledger(msgspec.Struct, frozen=True, kw_only=True):
@@ -58,17 +60,18 @@ def load(directory: Path) -> Ledger:
 def store(directory: Path, ledger: Ledger) -> None:
     """Replace the ledger durably, if it has changed. A directory from YAKt 0.9.0 does not ignore it yet."""
     if not (directory / LEDGER).exists():
-        present = disk.read(directory / GITIGNORE) or ""
-        lacking = "".join(f"{pattern}\n" for pattern in _IGNORED if pattern not in present.splitlines())
-        disk.replace(directory / GITIGNORE, lacking + present)
+        disk.replace(directory / GITIGNORE, with_patterns(disk.read(directory / GITIGNORE) or "", _IGNORED))
     if ledger != load(directory):
         disk.replace(directory / LEDGER, disk.encode(ledger))
 
 
 def server_files(layout: Layout, files: Files) -> Files:
     """The directory's files that are installed on the servers' hosts."""
-    paths = [Path(node.host, path.name) for node in layout.nodes for path in NODE.files(node.id)]
-    paths += [Path(broker.host, path.name) for broker in layout.brokers for path in BROKER.files(broker.id)]
+    paths: list[Path] = []
+    for role, servers in ((NODE, layout.nodes), (BROKER, layout.brokers)):
+        for server in servers:
+            paths += (Path(server.host, path.name) for path in role.files(server.id))
+            paths += own_files(role, server.id, server.host, files).values()
     return {path: files[path] for path in paths if path in files}
 
 

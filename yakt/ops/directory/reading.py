@@ -10,6 +10,7 @@ from yakt.ops.directory import broker_files, broker_moves, disk, ledger, logins
 from yakt.ops.directory.broker_moves import Move
 from yakt.ops.directory.layout import Layout, refusal
 from yakt.ops.directory.manifest import parse_manifest
+from yakt.ops.directory.own_files import read_own_files
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, BROKER_LOGIN, CLIENTS_DIRECTORY, MANIFEST, RECORD, Files
 from yakt.ops.directory.recovery import adoption, corrections, old_backups, old_records
 from yakt.ops.directory.recovery.corrections import Correction
@@ -72,6 +73,7 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
     `may_have_other_id`: the nodes' files need not have the cluster id of `init.toml`.
     """
     files = disk.read_files(path)
+    files = {**files, **dict(read_own_files(path, files))}
     record = disk.load(path / RECORD, _Record) or _Record()
     recorded = {Path(name): text for name, text in record.derived.items()}
 

@@ -16,19 +16,6 @@ from yakt.ops.directory.layout import BROKER_PORT, NODE_PORTS, Layout, Server, a
 from yakt.ops.directory.logins import ADMIN, CA_FILE, PRINCIPAL_RULES, PROMETHEUS, SUPER_USERS
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, CLIENTS_DIRECTORY, RESERVE_SCRIPT, UNIT_FILE
 
-IGNORED = """\
-# These files have keys, passwords or a server's data. Kafka's .pem files contain their keys.
-*.key
-*.pem
-*.password
-*.roll
-.applied
-.init-journal
-.init-unfinished
-/admin/retired/
-/*/data/
-"""
-
 _PORT_USERS = {
     "peer": "The other nodes connect here.",
     "line": "The command `yakt` connects here.",

@@ -17,6 +17,7 @@ from yakt.ops.directory import disk, logins, templates
 from yakt.ops.directory.layout import Layout, plan_cluster, refusal
 from yakt.ops.directory.manifest import format_manifest
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, GITIGNORE, JOURNAL, MANIFEST, RECORD, STEPS
+from yakt.ops.directory.secrets_in_git import IGNORED
 from yakt.ops.init import journal
 from yakt.ops.init.keys.first_keys import first_certificates, new_password
 from yakt.ops.init.running import run_plan, run_task, saved_steps_of
@@ -127,7 +128,7 @@ def _first_files(layout: Layout) -> dict[Path, str]:
         raise refusal(f"{directory} is not empty: {advice}")
 
     keys = first_certificates(layout) | {logins.PAGE_PASSWORD: new_password()}
-    derived = {GITIGNORE: templates.IGNORED} | templates.settings_files(layout)
+    derived = {GITIGNORE: IGNORED} | templates.settings_files(layout)
     derived |= reserve_scripts(layout, [*layout.nodes, *layout.brokers])
     derived[STEPS] = saved_steps_of(layout, derived)
     files = derived | templates.in_directory(ADMIN_DIRECTORY, keys)

@@ -57,6 +57,14 @@ file_stamps() {
     stat -L -c '%i %z %n' "$@"
 }
 
+# Where the stage has the file that will be installed as $1.
+staged() {
+    case $1 in
+        "$UNIT_FILE") echo "$STAGE/${1##*/}" ;;
+        *) echo "$STAGE/$(echo "${1#"${SETTINGS%/*}"/}" | tr / %)" ;;
+    esac
+}
+
 installed_digests() {
     for file in $FILES; do
         if [ -e "$file" ]; then sha256sum "$file"; fi

@@ -28,11 +28,28 @@ inspect_broker() {
     [ -x "$SOFTWARE/bin/kafka-storage.sh" ] || fact lacks "Kafka in $SOFTWARE"
     id "$UNIT" > /dev/null 2>&1 || fact lacks "the user $UNIT"
 
+    fact kafka "$(kafka_version)"
+    for file in $NEEDED_FILES; do [ -e "$file" ] || fact missing "$file"; done
+
+    # Java unpacks the libraries for zstd and Snappy into its temporary directory.
+    case ,$(findmnt -no OPTIONS -T /tmp | tail -n 1), in
+        *,noexec,*) [ "$(property LoadState)" = not-found ] || has_own_temporary_directory || fact noexec ;;
+    esac
+
     # Such a broker would restart without complaint, and never get the directory's settings.
     used=$(settings_of_service)
     if [ -n "$used" ] && [ "$(readlink -m "$used")" != "$(readlink -m "$SETTINGS")" ]; then
         fact lacks "a service $UNIT that reads $SETTINGS instead of $used"
     fi
+}
+
+kafka_version() {
+    find "$SOFTWARE/libs/" -name 'kafka-clients-*.jar' 2> /dev/null |
+        sed -En 's|.*/kafka-clients-([0-9.]*[0-9]).*|\1|p' | sort -Vr | head -n 1
+}
+
+has_own_temporary_directory() {
+    property Environment | grep -q java.io.tmpdir
 }
 
 # The file that the service gives to Kafka's script; nothing if a variable or a wrapper hides it.
@@ -55,10 +72,15 @@ has_stamp() {
 
 is_stale() {
     if has_stamp; then
-        [ "$(cat "$STAMP")" != "$(start_stamp)" ]
+        [ "$(cat "$STAMP")" != "$(start_stamp)" ] || has_unread_own_files
     else
         has_files_newer_than_process || runs_other_kafka
     fi
+}
+
+# The user's own files are not in the stamp, whose text must stay that of YAKt 0.10.0, or all brokers would restart.
+has_unread_own_files() {
+    [ "$ROLE" = broker ] && [ -s "$STAMP.own" ] && ! sha256sum -c --status "$STAMP.own" 2> /dev/null
 }
 
 # Whether the settings have changed since the last start that is known. Only a switch records their contents.
@@ -113,4 +135,11 @@ inspect_directory() {
     metadata=$(first_metadata_file "$2")
     [ -z "$partition" ] || fact "partitions$1"
     [ -z "$metadata" ] || fact "metadata$1"
+    [ "$ROLE" = node ] || fact "stray$1" "$(first_stray_directory "$2")"
+}
+
+# Kafka stops at any directory whose name is not that of a partition.
+first_stray_directory() {
+    find "$1/" -regextype posix-extended -mindepth 1 -maxdepth 1 -xtype d ! -name '.*' ! -name remote-log-index-cache \
+        ! -regex '.*-([0-9]+|delete|future|stray)' -printf '%f' -quit | tr -c '[:print:]' '?'
 }

@@ -32,11 +32,7 @@ check_node() {
     runuser -u "$UNIT" -- "$(readlink "$STAGE/venv")/bin/python" -P -m yakt check-config "$STAGE/checked-node.toml"
 }
 
-# The arguments are the key stores and trust stores that the broker's settings name, and that this run does not bring.
 check_broker() {
-    for store in "$@"; do
-        [ -e "$store" ] || fail "its new ${SETTINGS##*/} names $store, which the host lacks: correct the path"
-    done
     [ -n "$NEW_DIRECTORIES" ] || return 0
     use_java_of_service
     runuser -u "$UNIT" -- "$SOFTWARE/bin/kafka-storage.sh" random-uuid ||

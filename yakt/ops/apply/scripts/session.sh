@@ -37,5 +37,5 @@ retire_service() {
 }
 
 show_journal() {
-    journalctl --no-pager -q -o cat -n 25 -u "$UNIT.service" | cut -c 1-600
+    journalctl --no-pager -q -o cat -n 3000 -u "$UNIT.service" | cut -c 1-600
 }

@@ -51,8 +51,8 @@ check_directories() {
 
 copy_beside() {
     case $1 in
-        *.service) install -m 644 "$STAGE/${1##*/}" "$1.new" ;;
-        *) install -D -m 600 -o "$UNIT" "$STAGE/${1##*/}" "$1.new" ;;
+        "$UNIT_FILE") install -m 644 "$(staged "$1")" "$1.new" ;;
+        *) install -D -m 600 -o "$UNIT" "$(staged "$1")" "$1.new" ;;
     esac
     sync "$1.new"
 }
@@ -61,8 +61,7 @@ copy_beside() {
 move_into_place() {
     for path in "$@"; do
         case $path in
-            *.pem | *.key) ;;
-            *) [ ! -e "$path" ] || ln -f "$path" "$path~" ;;
+            *.toml | *.properties | *.service | *.conf) [ ! -e "$path" ] || ln -f "$path" "$path~" ;;
         esac
         mv "$path.new" "$path"
         sync "${path%/*}"
@@ -72,6 +71,7 @@ move_into_place() {
 write_stamps() {
     start_stamp > "$STAMP"
     sha256sum < "$SETTINGS" > "$STAMP.settings"
+    for file in $OWN_FILES; do sha256sum "$file"; done > "$STAMP.own"
 }
 
 reload_node() {

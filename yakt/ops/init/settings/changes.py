@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
-from yakt.ops.directory import broker_files, merging, pem, templates
+from yakt.ops.directory import broker_files, merging, pem, secrets_in_git, templates, trusted_cas
 from yakt.ops.directory.formats import as_json, decoded
 from yakt.ops.directory.layout import Server
 from yakt.ops.directory.logins import CA_FILE, CA_KEY_FILE, keys_in
@@ -63,6 +63,7 @@ def derive(change: Change, keys: Mapping[str, str], unusable: Collection[str]) -
         change.files[BROKER_LOGIN] = templates.broker_login(change.after, broker)
     if change.task.stage == "finish":
         _warn_of_other_authorities(change)
+    change.warnings += trusted_cas.warnings(change.after, change.files)
     _warn_of_lost_passphrases(change)
     change.files |= key_copies.only_keys(change.disk, change.files)
 
@@ -201,11 +202,10 @@ def _note_other_files_of_nodes(change: Change, node: Server) -> None:
 
 def _ignore_secrets(change: Change) -> None:
     """Each pattern is added once, so a user can take it out again."""
-    present = change.disk.get(GITIGNORE, "")
-    offered = (present + "\n" + change.derived.get(GITIGNORE, "")).splitlines() if present else []
-    lacking = "".join(f"{line}\n" for line in templates.IGNORED.splitlines() if line not in offered)
-    change.files[GITIGNORE] = lacking + present
-    change.derived[GITIGNORE] = templates.IGNORED
+    wanted = secrets_in_git.wanted_patterns(change.after, change.files)
+    offered = change.derived.get(GITIGNORE, "")
+    change.files[GITIGNORE] = secrets_in_git.with_patterns(change.disk.get(GITIGNORE, ""), wanted, offered)
+    change.derived[GITIGNORE] = wanted
 
 
 def _warn_of_other_nodes(change: Change) -> None:

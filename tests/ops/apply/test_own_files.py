@@ -1,0 +1,220 @@
+"""A file of the user's that a server's settings name is installed like the server's key, unless it is unusable."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import attrs
+import pytest
+
+from tests.ops.apply.mocks import append, change, dry_run, install, refused, replace
+from tests.support.init_directories import CLUSTER, files, init, yakt
+from yakt.ops.directory.installation import BROKER
+from yakt.ops.directory.own_files import named_paths
+
+APPS = "listener.name.apps."
+PASSWORD = "hunter22"
+
+
+def openssl(*words):
+    subprocess.run(["openssl", *map(str, words)], check=True, capture_output=True)
+
+
+@pytest.fixture(scope="module")
+def company(tmp_path_factory):
+    """Key stores by name."""
+    place = tmp_path_factory.mktemp("company")
+    stores = {}
+    for name, days in (("first", 100), ("renewed", 200), ("ending", 13)):
+        key, certificate = place / f"{name}.key", place / f"{name}.crt"
+        request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=kafka"
+        openssl(*request.split(), "-days", days, "-keyout", key, "-out", certificate)
+        stores |= {name: key.read_bytes() + certificate.read_bytes(), f"{name}.crt": certificate.read_bytes()}
+    stores["mixed"] = key.read_bytes() + stores["first.crt"]
+
+    conversions = {
+        "p12": ("pkcs12", "-export", "-inkey", key, "-in", certificate, "-passout", f"pass:{PASSWORD}"),
+        "traditional": ("ec", "-in", key),
+        "encrypted": ("pkcs8", "-topk8", "-in", key, "-passout", f"pass:{PASSWORD}"),
+    }
+    for name, words in conversions.items():
+        openssl(*words, "-out", place / name)
+        stores[name] = (place / name).read_bytes() + (b"" if name == "p12" else certificate.read_bytes())
+    return stores | {"empty": b"", "half of p12": stores["p12"][:400]}
+
+
+def add_listener(store, name="apps.pem", more=""):
+    settings = "b2/server.properties"
+    replace("listeners=CLIENTS://:9092", "listeners=CLIENTS://:9092,APPS://:9093", settings)
+    replace("map=CLIENTS:SSL", "map=APPS:SSL,CLIENTS:SSL", settings)
+    append(f"{APPS}ssl.keystore.location=/etc/kafka/{name}\n{more}", settings)
+    put(store, name)
+
+
+def put(data, name="apps.pem", host="b2"):
+    (CLUSTER / host / name).parent.mkdir(exist_ok=True)
+    (CLUSTER / host / name).write_bytes(data)
+
+
+@pytest.mark.parametrize(
+    ("value", "paths"),
+    [
+        ("/etc/kafka/ssl/apps.p12", ["ssl/apps.p12"]),
+        ('Module required keyTab="/etc/kafka/b.keytab" principal="x";', ["b.keytab"]),
+        ("${file:/etc/kafka/secrets.properties:key},/etc/kafka/b", ["b", "secrets.properties"]),
+        ("/etc/kafka/../shadow", []),
+        ("/etc/kafka/a/../../shadow", []),
+        ("/etc/kafka/$(reboot)", []),
+        ("/etc/kafka-clients/a /srv/etc/kafka/a", []),
+    ],
+)
+def test_only_plain_paths_below_the_servers_directory_are_named(value, paths):
+    assert named_paths(BROKER, f"key={value}\n#other=/etc/kafka/commented") == [BROKER.config / path for path in paths]
+
+
+def test_a_new_or_renewed_store_restarts_its_broker(hosts, nodes, company):
+    add_listener(company["first"])
+    assert "apps.pem" in dry_run().partition("b2: broker 12: restart: ")[2]
+    install(hosts)
+    dry_run(status=0)
+    put(company["renewed"])
+    assert dry_run().endswith("b2: broker 12: restart: apps.pem")
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize(
+    ("store", "more", "words"),
+    [
+        ("mixed", "", "its key is not that of its first certificate"),
+        ("first.crt", "", "lacks its private key"),
+        ("empty", "", "is empty"),
+        ("traditional", "", "not in PKCS #8"),
+        ("encrypted", "", f"set {APPS}ssl.key.password"),
+        ("encrypted", f"{APPS}ssl.key.password={PASSWORD}!", "password is wrong"),
+        ("first", f"{APPS}ssl.keystore.password={PASSWORD}", "Kafka refuses ssl.keystore.password"),
+        ("first", f"{APPS}ssl.keystore.type=JKS", f"set {APPS}ssl.keystore.type=PEM"),
+        ("p12", "", f"set {APPS}ssl.keystore.type=PKCS12"),
+        ("p12", f"{APPS}ssl.keystore.type=PKCS12", "needs a password"),
+        ("p12", f"{APPS}ssl.keystore.type=PKCS12\n{APPS}ssl.keystore.password={PASSWORD}!", "cannot be opened"),
+        ("half of p12", f"{APPS}ssl.keystore.type=PKCS12\n{APPS}ssl.keystore.password={PASSWORD}", "is truncated"),
+    ],
+)
+def test_a_bad_store_is_named_without_a_secret_and_changes_no_server(hosts, nodes, company, store, more, words):
+    add_listener(company[store], more=more)
+    said = refused()
+    assert words in said.partition("b2: broker 12: b2/apps.pem ")[2]
+    assert (PASSWORD in said, "BEGIN" in said, hosts.prepare.called) == (False, False, False)
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize(
+    ("store", "name", "more"),
+    [
+        ("p12", "ssl/apps.p12", f"{APPS}ssl.keystore.type=PKCS12\n{APPS}ssl.keystore.password={PASSWORD}"),
+        ("p12", "apps", f"{APPS}ssl.keystore.type=pkcs12\n{APPS}ssl.keystore.password=${{env:PASSWORD}}"),
+        ("encrypted", "apps.pem", f"{APPS}ssl.key.password={PASSWORD}"),
+    ],
+)
+def test_a_good_store_is_staged_byte_for_byte_and_git_ignores_it(goal, hosts, nodes, company, store, name, more):
+    (CLUSTER / ".gitignore").write_text("*.key\n")
+    (CLUSTER / "admin/.init-record").unlink()
+    add_listener(company[store], name, more)
+    hosts.prepare.side_effect = OSError("far enough")
+    install(hosts)
+    change(hosts, goal.brokers[1], is_stale=True)
+    assert "far enough" in yakt("apply cluster --yes", status=1)
+
+    installed = hosts.inspect.return_value[0][goal.brokers[1]].setup.files[BROKER.config / name]
+    assert os.fsencode(installed) == company[store]
+    ignored = files()[".gitignore"].decode().splitlines()
+    assert f"*{Path(name).suffix}" in ignored or f"/*/{name}" in ignored
+
+
+def test_a_hosts_file_that_no_run_has_installed_stays_until_overwrite(goal, hosts, nodes, company):
+    add_listener(company["mixed"])
+    install(hosts)
+    setup = hosts.inspect.return_value[0][goal.brokers[1]].setup
+    by_hand = {**setup.files, BROKER.config / "apps.pem": company["ending"].decode()}
+    change(hosts, goal.brokers[1], setup=attrs.evolve(setup, files=by_hand))
+
+    said = dry_run(status=0)
+    assert "/etc/kafka/apps.pem differs from b2/apps.pem" in said
+    assert "b2: /etc/kafka/apps.pem has a certificate that expires at" in said
+    assert said.endswith("except for the files that the warnings name.")
+    put(company["renewed"])
+    assert dry_run("--overwrite b2").endswith("b2: broker 12: restart: apps.pem")
+
+
+def test_a_store_that_neither_the_host_nor_the_directory_has_is_named(goal, hosts, nodes):
+    change(hosts, goal.brokers[1], missing_files=["/etc/kafka/apps.pem"])
+    dry_run(status=0)  # The broker runs, and this run would not restart it.
+    append("ssl.truststore.location=/etc/kafka/apps.pem", "b2/server.properties")
+    assert "which the host lacks: correct the path, or put the file as b2/apps.pem into the directory" in refused()
+
+
+@pytest.mark.slow_variants
+@pytest.mark.parametrize(("name", "action"), [("company.pem", "reload"), ("tokens.key", "restart")])
+def test_a_node_reloads_only_the_own_files_that_it_can(hosts, nodes, company, name, action):
+    replace("/etc/yakt/ca.pem", "/etc/yakt/company.pem", "n2/node.toml")
+    append('[tokens]\nkey_file = "/etc/yakt/tokens.key"', "n2/node.toml")
+    for file in ("company.pem", "tokens.key"):
+        put(company["first.crt"], file, "n2")
+    install(hosts)
+    put(company["renewed.crt"], name, "n2")
+    said = dry_run()
+    assert f"n2: node 2: {action}: {name}" in said
+    assert "Another CA is trusted in n2/company.pem" in said
+
+
+@pytest.mark.slow
+def test_an_update_adds_the_new_patterns_once(in_cluster, company):
+    (CLUSTER / "admin/.init-record").unlink()
+    (CLUSTER / ".gitignore").write_text("*.key\n")
+    add_listener(company["first"], "apps")
+    init("--update")
+    assert {"*.p12", "*.jks", "*.keytab", "/*/apps"} <= set(files()[".gitignore"].decode().splitlines())
+    replace("/*/apps\n", "", ".gitignore")
+    init("--update")
+    assert b"/*/apps" not in files()[".gitignore"]
+
+
+# --- other CAs
+
+
+def warnings_of_both_commands():
+    return ["applications.md#a-listener-for-applications" in said for said in (dry_run(), init("--update"))]
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize("places", [("admin", "n1", "n2", "n3", "b2", "b3"), ("b3",)])
+def test_another_ca_among_the_clusters_own_gets_a_warning(nodes, company, places):
+    for place in places:
+        append(company["first.crt"].decode(), f"{place}/ca.pem")
+    assert warnings_of_both_commands() == [True, True]
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize(
+    ("more", "is_warned"),
+    [
+        ("", True),
+        (f"{APPS}ssl.principal.mapping.rules=DEFAULT", True),
+        (f"{APPS}ssl.principal.mapping.rules=RULE:^(.*)$/company:$1/", False),
+        (f"{APPS}ssl.client.auth=none", False),
+        ("listener.security.protocol.map=APPS:SASL_SSL,CLIENTS:SSL,CONTROLLER:SSL", False),
+        (f"{APPS}ssl.truststore.location=/etc/pki/only-on-the-host.pem", True),
+        (f"{APPS}ssl.truststore.location=/etc/kafka/ca.pem", False),
+    ],
+)
+def test_a_listener_with_another_ca_gets_a_warning_unless_it_keeps_those_names_apart(nodes, company, more, is_warned):
+    add_listener(company["first"], more=f"{APPS}ssl.truststore.location=/etc/kafka/company-ca.pem\n{more}")
+    put(company["first.crt"], "company-ca.pem")
+    assert warnings_of_both_commands() == [is_warned, is_warned]
+
+
+@pytest.mark.slow
+def test_a_rotation_is_no_other_ca_but_that_of_another_cluster_is(in_cluster):
+    assert not any("Another CA" in init(f"--rotate-ca {stage}") for stage in ("trust", "issue", "finish"))
+    yakt("certs new other 1=n1")
+    append(Path("other/ca.pem").read_text(), "b2/ca.pem")
+    assert "Another CA is trusted in b2/ca.pem" in init("--update")

@@ -1,0 +1,59 @@
+"""The user's own files for a server, such as the key store of a listener for applications.
+
+Such a file lies in the host's directory, and the server's settings name it below /etc/kafka or /etc/yakt:
+`/etc/kafka/ssl/apps.p12` is `HOST/ssl/apps.p12`. A named file that the directory lacks is the operator's own business.
+"""
+
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from yakt.ops.directory import broker_files, disk, merging
+from yakt.ops.directory.installation import BROKER, NODE, Role
+from yakt.ops.directory.layout import refusal
+from yakt.ops.directory.paths import Files
+
+BYTES_MAX = 4 << 20
+"""A larger file is software, and not a key or a setting."""
+_PART = r"[A-Za-z0-9_@+=-][A-Za-z0-9_@+=.-]*"
+"""One part of a path. It cannot be `..`, and needs no quotes in a shell."""
+
+
+def named_paths(role: Role, settings: str) -> list[Path]:
+    """The files below the role's directory that a server's settings name, also within a JAAS entry or a placeholder."""
+    values = merging.values(role.settings, settings).values()
+    pattern = rf"(?<![\w./-]){role.config}(?:/{_PART})+(?![^\s\"',;:}}])"
+    return sorted({Path(path) for value in values for path in re.findall(pattern, str(value))})
+
+
+def source_of(role: Role, host: str, path: Path) -> Path:
+    """Where the cluster's directory has a file that is installed at this path."""
+    return Path(host, path.relative_to(role.config))
+
+
+def own_files(role: Role, server_id: int, host: str, files: Files) -> dict[Path, Path]:
+    """The server's own files: by its path on the host, the path of each in the cluster's directory."""
+    named = named_paths(role, files.get(Path(host, role.settings.name), ""))
+    sources = {path: source_of(role, host, path) for path in named if path not in role.files(server_id)}
+    return {path: source for path, source in sources.items() if source in files and len(files[source]) <= BYTES_MAX}
+
+
+def read_own_files(directory: Path, files: Files) -> Iterator[tuple[Path, str]]:
+    """The own files of all settings among `files`, whatever their names end in. Raises ConfigError."""
+    # The user may have prepared such a file for a broker that is about to be added or moved.
+    entered = [path.name for path in directory.glob("[!.]*") if os.access(path, os.X_OK)]
+    without_broker = [host for host in entered if Path(host, broker_files.FILE.name) not in files]
+
+    for settings, text in files.items():
+        role = {NODE.settings.name: NODE, broker_files.FILE.name: BROKER}.get(settings.name)
+        if role is None or len(settings.parts) != 2:
+            continue
+        hosts = [settings.parts[0], *(without_broker if role == BROKER else ())]
+        for source in (source_of(role, host, path) for path in named_paths(role, text) for host in hosts):
+            file = directory / source
+            try:
+                if source not in files and file.is_file() and file.stat().st_size <= BYTES_MAX:
+                    yield source, disk.read(file) or ""
+            except OSError as exc:
+                raise refusal(f"{file} cannot be read: {exc.strerror}; correct that, or move it away") from None
