@@ -118,3 +118,42 @@ def test_further_listeners_get_the_new_host(name, unsettled):
 def test_log_directories_are_inherited_but_never_shared(prefix, directories, expected):
     edit = f"log.dirs={directories}"
     assert new_broker(edit, edit, prefix=prefix)[0].get("log.dirs") == expected
+
+
+@pytest.mark.parametrize("others", [1, 3])
+@pytest.mark.parametrize(
+    ("prefix", "location", "expected"),
+    [
+        ("b", "/etc/kafka/brokerID.pem", "/etc/kafka/broker14.pem"),
+        ("127.0.0.", "/c/HOST/brokerID.pem", "/c/127.0.0.4/broker14.pem"),
+        ("b", "/etc/kafka/apps.p12", "/etc/kafka/apps.p12"),
+        ("b", "/etc/kafka/apps-ID.p12", "/etc/kafka/apps-14.p12"),
+        ("b", "/etc/ssl/HOST.jks", "/etc/ssl/b4.jks"),
+    ],
+)
+def test_a_prefixed_key_store_is_inherited_with_its_type(prefix, location, expected, others):
+    edit = f"rlmm.config.x.ssl.keystore.location={location}\nrlmm.config.x.ssl.keystore.type=T"
+    gained, report = new_broker(*[edit] * others, prefix=prefix)
+    assert gained == {"rlmm.config.x.ssl.keystore.location": expected, "rlmm.config.x.ssl.keystore.type": "T"}
+    assert report.unsettled == []
+
+
+def test_on_loopback_a_prefixed_trust_store_becomes_the_new_brokers_own():
+    edit = "x.ssl.truststore.location=/c/HOST/ca.pem"
+    assert new_broker(edit, edit, prefix="127.0.0.")[0] == {"x.ssl.truststore.location": "/c/127.0.0.4/ca.pem"}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "inherited"),
+    [
+        ("/etc/kafka/apps.p12", "/etc/kafka/apps.p12", ["location", "password"]),
+        ("/etc/kafka/broker11.pem", "/etc/kafka/broker12.pem", ["location"]),
+        ("/etc/kafka/broker11.pem", "/etc/kafka/broker11.pem", []),
+        ("/etc/kafka/one.p12", "/etc/kafka/other.p12", []),
+    ],
+)
+def test_a_password_is_inherited_only_with_a_key_store_of_the_users(first, second, inherited):
+    edit = "x.ssl.keystore.password=secret\nx.ssl.keystore.location={}".format
+    gained, report = new_broker(edit(first), edit(second))
+    assert sorted(gained) == [f"x.ssl.keystore.{name}" for name in inherited]
+    assert sorted([*gained, *report.unsettled]) == ["x.ssl.keystore.location", "x.ssl.keystore.password"]

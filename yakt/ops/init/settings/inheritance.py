@@ -3,9 +3,10 @@
 A broker with Kafka's defaults would delete the records that the others are set to keep. So each property that is edited
 in any other file is decided by the first rule that fits:
 
-1. A property that identifies one broker, such as its rack or its key, is never copied.
-2. If all files agree, the new one agrees too. That includes a property that all have deleted. Listeners and directories
-   may differ in each broker's own host and id.
+1. A property that identifies one broker, such as its rack or its default key store, is never copied.
+2. If all files agree, the new one agrees too. That includes a property that all have deleted. Listeners, directories
+   and the stores behind a prefix may differ in each broker's own host and id. A key store's type and passwords are
+   copied only together with its location.
 3. If the files differ in how many records they keep, the new broker keeps the most.
 4. Otherwise, the new broker has the unedited value.
 
@@ -23,8 +24,12 @@ from yakt.ops.directory.layout import Server
 
 _OF_ONE_BROKER = re.compile(
     r"node\.id|broker\.(id|rack)|advertised\.listeners|cordoned\.log\.dirs"
-    r"|(.+\.)?ssl\.(keystore\..+|key\.password)"
+    r"|ssl\.(keystore\..+|key\.password)|.+\.ssl\.keystore\.(key|certificate\.chain)"
 )
+_KEY_STORE = "ssl.keystore.location"
+_OF_PREFIXED_KEY_STORE = re.compile(r"(?P<prefix>.+\.)ssl\.(keystore\..+|key\.password)")
+PREFIXED_STORE = re.compile(r".+\.(?P<default>ssl\.(key|trust)store\.location)")
+"""The location of a store for one listener, or for a plugin's clients. `default` is the property without the prefix."""
 
 
 class OtherBroker(NamedTuple):
@@ -55,9 +60,10 @@ class Inheritance(NamedTuple):
 def inherit(broker: Server, unedited: str, others: Sequence[OtherBroker]) -> Inheritance:
     """Apply the edits of the other brokers to the new broker's unedited file."""
     edited_keys = {key for other in others for key in other.edited_keys}
+    defaults = broker_files.properties_in(unedited)
     shared: dict[str, str | None] = {}
     for key in sorted(edited_keys):
-        values = _values_for(broker, key, others)
+        values = _values_for(broker, defaults, key, others)
         if len(values) == 1:
             shared[key] = values.pop()
     unsettled = edited_keys - shared.keys()
@@ -82,8 +88,13 @@ def inherit(broker: Server, unedited: str, others: Sequence[OtherBroker]) -> Inh
     return Inheritance(text, list(shared), differing_retention, list(keeping_most), sorted(unsettled))
 
 
-def _values_for(broker: Server, key: str, others: Sequence[OtherBroker]) -> set[str | None]:
-    """The values that the others suggest for the new broker. None stands for a property that is not set."""
+def _values_for(
+    broker: Server, defaults: Mapping[str, str], key: str, others: Sequence[OtherBroker]
+) -> set[str | None]:
+    """The values that the others suggest for the new broker, whose unedited properties are `defaults`.
+
+    None stands for a property that is not set.
+    """
     if _OF_ONE_BROKER.fullmatch(key):
         return set()
     values = {other.properties.get(key) for other in others}
@@ -93,12 +104,42 @@ def _values_for(broker: Server, key: str, others: Sequence[OtherBroker]) -> set[
         return {_listeners_for(broker, other) for other in others}
     if key in broker_files.DIRECTORY_KEYS:
         return _directories_for(broker, key, others)
+    if store := PREFIXED_STORE.fullmatch(key):
+        return _stores_for(broker, defaults, store, others)
+    if setting := _OF_PREFIXED_KEY_STORE.fullmatch(key):
+        locations = _values_for(broker, defaults, setting["prefix"] + _KEY_STORE, others)
+        has_location = len(locations) == 1 and None not in locations
+        # The key that `yakt init` creates has no passphrase, even if the user has given the others one.
+        is_needless_password = key.endswith("password") and locations == {defaults[_KEY_STORE]}
+        return values if has_location and not is_needless_password else set()
 
     # A single broker agrees with itself, even on the Kerberos principal of its host.
     only = others[0]
     if len(others) == 1 and key.endswith("sasl.jaas.config") and f"/{only.server.host}" in only.properties[key]:
         return set()
     return values
+
+
+def _stores_for(
+    broker: Server, defaults: Mapping[str, str], store: re.Match[str], others: Sequence[OtherBroker]
+) -> set[str | None]:
+    """A store that is each broker's own becomes the new broker's own, and a path that all share stays as it is."""
+    key = store[0]
+    default = store["default"]
+    if all(other.properties[key] == other.unedited[default] for other in others):
+        return {defaults[default]}
+
+    as_written = {other.properties[key] for other in others}
+    if not as_written.isdisjoint(other.unedited[_KEY_STORE] for other in others):
+        return set()
+    renamed = {_renamed_file(other.properties[key], other.server, broker) for other in others}
+    return set(renamed if len(renamed) == 1 else as_written)
+
+
+def _renamed_file(path: str, old: Server, new: Server) -> str:
+    """The ending is left alone, because the 12 in `.p12` is no broker's id."""
+    ending = ".p12" if path.endswith(".p12") else ""
+    return _renamed(path.removesuffix(ending), old, new) + ending
 
 
 def _listeners_for(broker: Server, other: OtherBroker) -> str:

@@ -11,7 +11,8 @@ from yakt.ops.directory.logins import CA_FILE, OLD_CA
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, RESERVE_SCRIPT
 from yakt.ops.init.keys import key_copies
 from yakt.ops.init.outcome import Change
-from yakt.ops.init.settings.inheritance import Inheritance, OtherBroker, inherit
+from yakt.ops.init.settings import store_copies
+from yakt.ops.init.settings.inheritance import PREFIXED_STORE, Inheritance, OtherBroker, inherit
 
 
 def derive(change: Change, brokers: Sequence[Server]) -> None:
@@ -29,6 +30,7 @@ def derive(change: Change, brokers: Sequence[Server]) -> None:
     for broker in heirs:
         _derive_inherited_file(change, broker, others)
         _add_authorities(change, broker, [other.server for other in others])
+        store_copies.copy_from_others(change, broker, [other.server for other in others])
 
 
 def _derive_moved_file(change: Change, move: Move) -> None:
@@ -38,8 +40,9 @@ def _derive_moved_file(change: Change, move: Move) -> None:
     wanted = templates.server_properties(change.after, move.new)
     base = change.derived.get(path_of(move.old)) or templates.server_properties(change.before, move.old)
     text, kept_out = merging.merge(path, base, wanted, move.edited)
-    change.files[path] = _with_new_host(move, text)
+    change.files[path] = _with_new_stores(_with_new_host(move, text), base, wanted)
     change.derived[path] = wanted
+    store_copies.take_along(change, move)
 
     # The user's own addresses and directories move with the broker.
     needed = [entry for entry in kept_out if entry.key not in (*ADDRESS_KEYS, "log.dirs")]
@@ -141,4 +144,15 @@ def _with_new_host(move: Move, text: str) -> str:
                 properties[key], lambda host: move.new.host if host == move.old.host else host
             )
             text = merging.with_property(text, key, listeners)
+    return text
+
+
+def _with_new_stores(text: str, old_unedited: str, new_unedited: str) -> str:
+    """The file in which each prefixed store that was the broker's own has moved with it, as it does on loopback."""
+    old = properties_in(old_unedited)
+    new = properties_in(new_unedited)
+    for key, value in properties_in(text).items():
+        store = PREFIXED_STORE.fullmatch(key)
+        if store and value == old.get(store["default"]) != new[store["default"]]:
+            text = merging.with_property(text, key, new[store["default"]])
     return text
