@@ -1,9 +1,10 @@
-"""Connect, MirrorMaker and Kafka's tool for lag run on the host `shop`, with the manual's properties and ACLs."""
+"""Connect, MirrorMaker, a registry and Kafka's tool for lag run on the host `shop`, with the manual's ACLs."""
 
 import json
 import re
 from contextlib import contextmanager
 
+from tests.kafka.lab import registry
 from tests.lifecycle import application, logins
 from tests.lifecycle.cluster import WAIT_S
 from tests.lifecycle.logins import PAGE
@@ -60,25 +61,28 @@ def run_connect(cluster):
     worker = "connect-distributed.sh worker.properties"
     host.run(f"seq 0 {_LINES - 1} > lines.txt; touch orders.txt")
     with _running(host, "connect", worker):
-        _add_connector(host, "lines", _SOURCE | {"transaction.boundary": "poll"})
-        _add_connector(host, "orders", _SINK)
+        _add_connector(host, "lines", _SOURCE)
         _wait_for_records(cluster, "connect", _SOURCE["topic"], lines[:_LINES])
-        orders = _acknowledged(cluster)
-        eventually(lambda: orders - set((host.home / "orders.txt").read_text().split()), lambda missing: not missing)
         host.sudo("systemctl kill --signal KILL connect")
 
     host.run(f"seq {_LINES} {2 * _LINES - 1} >> lines.txt")
     with _running(host, "connect", worker):
+        _add_connector(host, "orders", _SINK)
         assert _wait_for_records(cluster, "connect", _SOURCE["topic"], lines) == lines
+        orders = _acknowledged(cluster)
+        eventually(lambda: orders <= set((host.home / "orders.txt").read_text().split()), within_s=WAIT_S)
 
 
 def _add_connector(host, name, config):
-    put = "curl --silent --fail-with-body -X PUT -H Content-Type:application/json --data @-"
+    _send(host, "PUT", f"localhost:8083/connectors/{name}/config", config)
 
-    def add():
-        return host.run(f"{put} localhost:8083/connectors/{name}/config", input=json.dumps(config))
 
-    eventually(add, within_s=WAIT_S, pause_s=3, ignoring=AssertionError)
+def _send(host, method, url, body):
+    """Repeat an HTTP request until the starting program accepts it."""
+    curl = f"curl --silent --fail-with-body -X {method} -H Content-Type:application/json --data @- {url}"
+    return eventually(
+        lambda: host.run(curl, input=json.dumps(body)), within_s=WAIT_S, pause_s=3, ignoring=AssertionError
+    )
 
 
 def see_lag(cluster):
@@ -102,3 +106,18 @@ def run_mirror_maker(cluster):
 
     with _running(host, "mirror", "connect-mirror-maker.sh mirror.properties"):
         _wait_for_records(cluster, "new", f"old.{application.TOPIC}", _acknowledged(cluster))
+
+
+def run_registry(cluster):
+    """Apicurio Registry creates its topics, and stores a schema."""
+    host = cluster.hosts["shop"]
+    logins.add(cluster, "registry")
+    cluster.operator.follow_manual(PAGE, "A schema registry")
+    login = host.run(f"grep -E '^(security|ssl)' {logins.directory_of('registry')}/client.properties").split()
+    options = [f"-Dapicurio.kafka.common.{line}" for line in login]
+    options += ["-Dapicurio.storage.kind=kafkasql", "-Dapicurio.kafkasql.bootstrap.servers=b1:9092"]
+    java = f"{registry.find_java()} -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
+
+    with _running(host, "registry", f"{java} {' '.join(options)} -jar {registry.find_registry()}"):
+        url = "localhost:8080/apis/ccompat/v7/subjects/orders-value/versions"
+        assert "id" in json.loads(_send(host, "POST", url, {"schema": '"string"'}))

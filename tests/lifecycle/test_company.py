@@ -159,7 +159,7 @@ def add_broker(cluster):
 
 def remove_programs(cluster):
     """Their topics stay, so each later roll shows that those have enough replicas."""
-    for name in ("connect", "lag", "old", "new"):
+    for name in ("connect", "lag", "old", "new", "registry"):
         logins.remove(cluster, name)
 
 
@@ -202,6 +202,7 @@ STAGES = (
     company_programs.run_connect,
     company_programs.see_lag,
     company_programs.run_mirror_maker,
+    company_programs.run_registry,
     remove_programs,
     rotate_ca,
     take_access_away,
