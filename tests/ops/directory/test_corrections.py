@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from tests.support.init_directories import ADMIN, CLUSTER, edit, files, init, yakt
+from tests.support.init_directories import ADMIN, CLUSTER, edit, files, init, node, yakt
 from yakt.ops.directory.reading import read
 
 pytestmark = pytest.mark.usefixtures("in_cluster")
@@ -41,7 +41,7 @@ def test_the_advised_command_does_not_warn_of_the_edit_that_it_carries_out():
 @pytest.mark.parametrize("has_record", [True, False])
 def test_the_id_of_a_decommissioned_broker_is_never_used_again(has_record):
     edit(MANIFEST, ', "13@b3"', "")
-    assert "does not list broker 13 on b3, but b3/server.properties exists, so it stays" in init("--update")
+    assert "does not list broker 13 on b3, but b3/server.properties exists, so the broker stays" in init("--update")
     assert 13 in servers()
 
     shutil.rmtree(CLUSTER / "b3")
@@ -57,7 +57,7 @@ def test_the_id_of_a_decommissioned_broker_is_never_used_again(has_record):
     ("old", "new", "words", "gone"),
     [
         (', "3@n3"', "", "does not list node 3 on n3", {3}),
-        ('hosts = "n1,n2,n3"', 'hosts = "n1"', "`hosts` in admin/init.toml lacked n2,n3", {2, 3}),
+        ('hosts = "n1,n2,n3"', 'hosts = "n1"', "`hosts` in admin/init.toml has no effect, and lacks n2, n3", {2, 3}),
     ],
 )
 def test_a_deleted_node_is_named_with_the_command_that_removes_it(old, new, words, gone):
@@ -73,24 +73,82 @@ def test_a_deleted_node_is_named_with_the_command_that_removes_it(old, new, word
 def test_a_removed_node_and_its_id_do_not_come_back_silently():
     init("--remove-nodes n3")
     edit(MANIFEST, "removed_ids = [3]", "removed_ids = []")
-    assert "lacks the removed node 3" in init("--update")
+    assert "Node 3 was removed, and no id is used twice" in init("--update")
     edit(MANIFEST, "removed_ids = [3]", "removed_ids = []")
     edit(MANIFEST, '"2@n2"', '"2@n2", "3@n3"')
     follow_advice(init("--update"))
     assert servers()[4] == "n3"
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
+def test_a_broker_that_is_deleted_with_its_entry_gets_no_advice():
+    edit(MANIFEST, ', "13@b3"', "")
+    for path in (CLUSTER / "b3/server.properties", *ADMIN.glob("broker13.*")):
+        path.unlink()
+    assert "warning" not in init("--update") + init("--update")
+
+
+@pytest.mark.slow
+def test_an_appended_node_gets_the_steps_of_a_new_node():
+    edit("n1/node.toml", "default_replication", "default_partitions = 7\ndefault_replication")
+    edit(MANIFEST, '"3@n3"', '"3@n3", "4@n4", "5@n5"')
+    said = init("--update")
+    assert ("quorum ensure --timeout 60s --id 5" in said, "restart yakt" in said, "`hosts`" in said) == (
+        True,
+        False,
+        False,
+    )
+    assert node("n4").controller.default_partitions == 7
+
+    edit(MANIFEST, '"5@n5"', '"5@n5", "6@n6"')
+    assert "quorum ensure --timeout 60s --id 6" in init("--add-nodes n6")
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize(
+    ("old", "new", "words", "result"),
+    [
+        ('hosts = "n1,n2,n3"', 'hosts = "n1,n2,n9"', "names n9, which `nodes` does not list", {4: "n9"}),
+        ('brokers = "n1,b2,b3"', 'brokers = "n1,b2,b3,b4"', "names b4, which adds no broker", {14: "b4"}),
+    ],
+)
+def test_a_host_in_a_list_without_effect_is_added_by_the_advised_command(old, new, words, result):
+    edit(MANIFEST, old, new)
+    said = init("--update")
+    assert words in said
+    assert "init.toml" not in follow_advice(said).partition("warning")[2]
+    assert result.items() <= servers().items()
+
+
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ('"3@n3"', '"3@n3", "4@n4"', "lists node 4 on n4, which is new. No printed step makes it a voter"),
-        ('brokers = "n1,b2,b3"', 'brokers = "n1,b2,b3,b4"', "run `yakt init DIR --add-brokers b4`"),
+        ("13@b3", "23@b3", "that broker has had the id 13"),
+        ("3@n3", "3@n9", "then run `yakt init DIR --move-node n3 n9`"),
+        ('brokers = "n1,b2,b3"', 'brokers = "n1,b2"', "the replication factor 2 instead of 3"),
+        ('brokers = "n1,b2,b3"', 'brokers = "n1,b2,b9"', "names b9, but broker 13 is on b3"),
+        ('brokers = "n1,b2,b3"', 'brokers = "n1=a,b2=b,b3=c"', "gives b2 a rack, which has no effect"),
     ],
 )
-def test_an_edit_that_does_less_than_it_seems_is_named(old, new, words):
+def test_an_edit_that_does_something_else_than_it_seems_is_named_and_can_be_taken_back(old, new, words):
+    settings = {name: data for name, data in files().items() if name.endswith(("node.toml", "server.properties"))}
     edit(MANIFEST, old, new)
     assert words in init("--update")
+    edit(MANIFEST, new, old)
+    init("--update")
+    assert settings.items() <= files().items()
+    if "--move-node" in words:
+        init("--move-node n3 n9")
+        assert (node("n9").node.id, 3 in servers()) == (4, False)
+
+
+@pytest.mark.slow
+def test_several_edits_are_all_named_unless_this_run_carries_them_out():
+    edit(MANIFEST, 'hosts = "n1,n2,n3"', 'hosts = "n1,n2=b,n3"')
+    edit(MANIFEST, '"13@b3"', '"13@b3", "14@n4"')
+    said = init("--add-nodes n4")
+    assert ("gives n2 a rack" in said, "lists broker 14 on n4" in said) == (True, True)
 
 
 @pytest.mark.slow

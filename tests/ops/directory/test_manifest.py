@@ -55,12 +55,6 @@ def test_a_probable_misspelling_is_named(text, meant):
     assert warning.endswith(f"Did you mean {meant}?")
 
 
-def test_a_node_that_is_added_only_to_hosts_gets_a_warning():
-    rewritten, [warning] = rewrite_manifest(LAYOUT, TEXT.replace("n1,n2,n3", "n1,n2,n3,n4,n5"))
-    assert "named n4, n5" in warning
-    assert rewrite_manifest(LAYOUT, rewritten) == (TEXT, [])
-
-
 @pytest.mark.slow
 @pytest.mark.usefixtures("in_cluster")
 def test_a_task_keeps_unknown_keys():

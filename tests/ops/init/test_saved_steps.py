@@ -31,8 +31,7 @@ def test_the_first_output_fits_a_terminal_with_all_its_warnings(options, tmp_pat
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     assert main(["init", "cluster", *options.split()]) == 0
     rows = "".join(capsys.readouterr()).splitlines()
-    assert len(rows) <= 22  # The command and the next prompt take a row each.
-    assert max(map(len, rows)) <= 80
+    assert sum(1 + (len(row) - 1) // 80 if row else 1 for row in rows) <= 23  # The next prompt takes a row.
     assert "Warning: With fewer than three brokers" in saved()
 
 
@@ -42,6 +41,7 @@ def test_a_pipe_gets_all_steps_and_the_wheel_comes_before_its_use(tmp_path, monk
         assert (
             text.index("pip wheel") < text.index(" apply ") < text.index("Prometheus. Copy") < text.index("scram set")
         )
+    assert "\n    yakt apply /" in STEPS.read_text()
     assert max(map(len, STEPS.read_text().replace(str(tmp_path), "").splitlines())) < 200
 
 

@@ -51,7 +51,7 @@ create_reserve() (
     fi
 )
 
-if [ $# -eq 0 ] || [ "$(id -u)" != 0 ]; then
+if [ $# -eq 0 ] || [ "$1" = --help ] || [ "$1" = -h ] || [ "$(id -u)" != 0 ]; then
     echo "Run this as root, with the node's data directory and the broker's log directories as arguments." >&2
     exit 2
 fi

@@ -48,10 +48,10 @@ class _Manifest(msgspec.Struct):
 _KEYS = {"cluster": _Cluster.__struct_fields__, "current": _Current.__struct_fields__}
 
 
-def rewrite_manifest(layout: Layout, text: str | None, *, was_corrected: bool = False) -> tuple[str, list[str]]:
+def rewrite_manifest(layout: Layout, text: str | None) -> tuple[str, list[str]]:
     """The text for this layout, with the user's keys and comments from `text`, and warnings of edits without effect.
 
-    `parse_manifest` has accepted `text`. If its lists `was_corrected`, they do not tell what `hosts` should have been.
+    `parse_manifest` has accepted `text`.
     """
     if text is None:
         return format_manifest(layout), []
@@ -60,8 +60,7 @@ def rewrite_manifest(layout: Layout, text: str | None, *, was_corrected: bool = 
     wanted = format_manifest(layout, document)
     comments = [f"{comment}\n" for comment in _COMMENT.findall(present) if comment not in wanted]
     own_comments = "".join(line for line in comments if not line.startswith(_COMMENTS_OF_0_8_0))
-    of_hosts = _edited_hosts_warnings(layout, document, was_corrected=was_corrected)
-    return wanted + own_comments, [*_unknown_key_warnings(document), *of_hosts]
+    return wanted + own_comments, list(_unknown_key_warnings(document))
 
 
 def format_manifest(layout: Layout, document: Mapping[str, Any] = {}) -> str:
@@ -124,27 +123,6 @@ def _is_similar(written: str, known: str) -> bool:
     return SequenceMatcher(None, written.lower(), known).ratio() >= _SIMILARITY_MIN
 
 
-def _edited_hosts_warnings(layout: Layout, document: Mapping[str, Any], *, was_corrected: bool) -> Iterator[str]:
-    """`hosts` looks like the place to add or remove a node, but each run derives it from `nodes`."""
-    if "current" not in document:
-        return
-    listed = attrs.evolve(layout, nodes=_servers("nodes", document["current"]["nodes"]))
-    known = {node.host for node in (*listed.nodes, *layout.nodes)}
-    named = [node.host for node in parse_servers("hosts", document["cluster"]["hosts"], 0)]
-    if unlisted := ", ".join(host for host in named if host not in known):
-        yield (
-            f"`hosts` in {MANIFEST} named {unlisted}, which `nodes` does not list, so `hosts` was written anew. "
-            "To add or replace a node, use --add-nodes or --move-node."
-        )
-
-    lacking = ",".join(node.host for node in listed.first_nodes if node.host not in named and node in layout.nodes)
-    if lacking and not unlisted and not was_corrected:
-        yield (
-            f"`hosts` in {MANIFEST} lacked {lacking}, which `nodes` lists, so `hosts` was written anew. To remove a "
-            f"node, run `yakt init DIR --remove-nodes {lacking}`."
-        )
-
-
 def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
     """The cluster, and whether the file has its current servers and not only the first. Raises ConfigError."""
     path = directory / MANIFEST
@@ -169,6 +147,11 @@ def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
         raise refusal(f"{path} is damaged: {exc}; correct it, or restore it from a backup") from None
     except ConfigError as exc:
         raise ConfigError([*exc.problems, *refusal(f"that problem was found in {path}").problems]) from None
+
+
+def named_hosts(text: str) -> tuple[Server, ...]:
+    """The nodes in `hosts`, of a text that `parse_manifest` has accepted."""
+    return parse_servers("hosts", tomli.loads(decoded(text))["cluster"]["hosts"], 1)
 
 
 def _servers(key: str, entries: list[str]) -> tuple[Server, ...]:

@@ -8,8 +8,8 @@ import msgspec
 
 from yakt.ops.directory import broker_files, broker_moves, disk, ledger, logins
 from yakt.ops.directory.broker_moves import Move
-from yakt.ops.directory.layout import Layout, refusal
-from yakt.ops.directory.manifest import parse_manifest
+from yakt.ops.directory.layout import Layout, Server, refusal
+from yakt.ops.directory.manifest import named_hosts, parse_manifest
 from yakt.ops.directory.own_files import read_own_files
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, BROKER_LOGIN, CLIENTS_DIRECTORY, MANIFEST, RECORD, Files
 from yakt.ops.directory.recovery import adoption, corrections, old_backups, old_records
@@ -25,6 +25,8 @@ class ClusterDirectory:
     """The servers, the applications, and the stage of the CA's rotation."""
     moves: Sequence[Move]
     """The brokers to which the user has given another host since the last run. `layout` has their new hosts."""
+    typed_nodes: Sequence[Server]
+    """The nodes that the user has appended to `init.toml` since the last run. `layout` has them too."""
     files: Files = attrs.field(repr=False)
     """The texts as they are on the disk."""
     unedited: Files = attrs.field(repr=False)
@@ -92,6 +94,9 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
     layout = adoption.adopt(moved, files, recorded, is_current=is_current, moving_ids={move.new.id for move in moves})
     unedited = old_records.written_by_0_8_0(listed, broker_moves.before_moves(layout, moves), files) | unedited
 
+    lists = corrections.Lists(listed, layout, files, recorded)
+    of_lists = corrections.of_edits(lists, named_hosts(manifest or "")) if is_current else corrections.of_0_8_0(lists)
+
     return ClusterDirectory(
         layout=layout,
         moves=moves,
@@ -100,11 +105,8 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
         keys=old_backups.with_later_renewals(layout, files),
         # The hosts may still have the files from before the user's first edit.
         ledger=ledger.load(path).with_texts(recorded.values()),
-        corrections=[
-            *corrections.of_nodes(listed, layout, files, recorded),
-            *corrections.of_brokers(listed, layout),
-            *old_records.files_left_behind(layout, moves, files, unedited),
-        ],
+        typed_nodes=corrections.typed_nodes(lists),
+        corrections=[*of_lists, *old_records.files_left_behind(layout, moves, files, unedited)],
     )
 
 

@@ -29,7 +29,10 @@ class Change:
 
     @property
     def before(self) -> Layout:
-        return self.directory.layout
+        """A node that the user has typed into `init.toml` counts as added, if the task changes all nodes' files."""
+        layout = self.directory.layout
+        running = tuple(node for node in layout.nodes if node not in self.directory.typed_nodes)
+        return layout if self.task.option == "--add" or running == layout.nodes else attrs.evolve(layout, nodes=running)
 
     @property
     def disk(self) -> Files:

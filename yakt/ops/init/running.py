@@ -80,7 +80,7 @@ def _plan(path: Path, typed: Path, task: Task, *, is_lenient: bool) -> Journal:
     if task.changes_nodes and task == last_run.task:
         return Journal(task, last_run.steps, ["The last run has made this change already. These were its steps."], {})
 
-    after = apply_task(task, directory.layout, directory.files)
+    after = apply_task(task, directory)
     keyring = apply_to_keys(task, directory, after, is_lenient=is_lenient)
     old_backups.check_authorities(directory.files)
     old_backups.check_unrecorded_rotation(directory.layout.rotation, directory.files)
@@ -122,11 +122,14 @@ def _derive(task: Task, directory: ClusterDirectory, after: Layout, keyring: Key
 def _warnings(change: Change) -> Iterator[str]:
     after = change.after
     # The task may be the very command that a correction advises.
-    changed_hosts = {server.host for server in (*change.added_nodes, *change.removed_nodes, *change.added_brokers)}
-    yield from (correction.text for correction in change.directory.corrections if correction.host not in changed_hosts)
+    node_hosts = {node.host for node in (*change.added_nodes, *change.removed_nodes)}
+    broker_hosts = {broker.host for broker in change.added_brokers}
+    for correction in change.directory.corrections:
+        if correction.node_host not in node_hosts and correction.broker_host not in broker_hosts:
+            yield correction.text
     yield from change.warnings
     yield from overlap_warnings(after, change.disk)
-    if change.task.changes_nodes:
+    if change.added_nodes or change.removed_nodes:
         yield from quorum_warnings(after)
     if after.rotation in ("trust", "issue") and change.task.stage == "none":
         yield f"The old CA is still trusted, because its rotation has only reached --rotate-ca {after.rotation}."

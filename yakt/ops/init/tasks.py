@@ -54,8 +54,15 @@ class Task(msgspec.Struct, frozen=True):
         return self.new_nodes is not None or self.old_nodes is not None
 
 
-def apply_task(task: Task, layout: Layout, disk: Files) -> Layout:
+def apply_task(task: Task, directory: ClusterDirectory) -> Layout:
     """The layout after the task. Raises ConfigError."""
+    layout = directory.layout
+    disk = directory.files
+    if task.new_nodes is not None:  # The user may have typed the same node into the list first.
+        hosts = {node.host for node in parse_servers(task.option, task.new_nodes, 0)}
+        twice = [node for node in directory.typed_nodes if node.host in hosts]
+        layout = attrs.evolve(layout, nodes=tuple(node for node in layout.nodes if node not in twice))
+
     if task.option == "--move-node" and len(layout.nodes) == 1:
         # The new file would list only the new node, which would bootstrap an empty cluster.
         raise refusal("the only node cannot move in one run: use --add-nodes, follow its steps, and use --remove-nodes")

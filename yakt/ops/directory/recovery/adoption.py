@@ -103,7 +103,10 @@ def _without_deleted_brokers(layout: Layout, disk: Files, recorded: Files, movin
     staying = tuple(broker for broker in layout.brokers if broker.id not in deleted)
 
     # An id that was only typed into the list stays free. Without a record, nothing tells whether it has been used.
-    used = deleted & hosts_by_id(recorded).keys() if recorded else deleted
+    used = deleted
+    if recorded:
+        with_files = {broker.id for broker in (*staying, *brokers_with_files(disk))}
+        used = hosts_by_id(recorded).keys() - with_files
     return attrs.evolve(layout, brokers=staying, removed_ids=layout.removed_ids | used) if staying else layout
 
 

@@ -57,7 +57,7 @@ def files_left_behind(layout: Layout, moves: Sequence[Move], disk: Files, derive
         for old_path in (host / FILE for host in recorded[broker.id] if host != broker.host):
             if old_path not in leaving and id_in(disk.get(old_path, "")) == broker.id:
                 advice = f"Copy its edits, such as the retention, into {path_of(broker)}, and then delete it."
-                yield Correction(broker.host, f"{old_path} is an earlier file of broker {broker.id}. {advice}")
+                yield Correction(f"{old_path} is an earlier file of broker {broker.id}. {advice}")
 
 
 def written_by_0_8_0(listed: Layout, adopted: Layout, disk: Files) -> dict[Path, str]:

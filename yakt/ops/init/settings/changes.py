@@ -52,10 +52,7 @@ def derive(change: Change, keys: Mapping[str, str], unusable: Collection[str]) -
         change.files[removal_marker(node)] = (
             f"Node {node.id} was removed. Once it has stopped, delete its other files.\n"
         )
-    was_corrected = bool(change.directory.corrections)
-    change.files[MANIFEST], warnings = rewrite_manifest(
-        change.after, change.disk.get(MANIFEST), was_corrected=was_corrected
-    )
+    change.files[MANIFEST], warnings = rewrite_manifest(change.after, change.disk.get(MANIFEST))
     change.warnings += warnings
     _ignore_secrets(change)
     if change.task.stage == "trust":

@@ -274,7 +274,8 @@ class Guide:
         if self.layout.is_local:
             return Step("Collect the metrics:", [f"prometheus --config.file {job} --web.listen-address 127.0.0.1:9090"])
         return Step(
-            f"Add the job and the rules in {job} to Prometheus. Copy these files from there to its host, and run:",
+            f"Add the job and the rules in {job} to Prometheus. Copy the four files that this command names from that "
+            "directory to the host of Prometheus, and run the command there:",
             [install("prometheus", PROMETHEUS_CONFIG, PROMETHEUS_FILES)],
         )
 
