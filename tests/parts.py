@@ -55,6 +55,7 @@ PARTS = {
         "tests/lifecycle/test_first_screen.py",
         "tests/lifecycle/test_harmful_edits.py",
         "tests/lifecycle/test_kerberos.py",
+        "tests/lifecycle/test_ordinary_hosts.py",
         "tests/lifecycle/test_printed_steps.py",
     ),
     "applications": ("tests/lifecycle/test_company.py",),

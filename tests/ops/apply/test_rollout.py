@@ -197,6 +197,9 @@ def test_a_conflict_of_logs_is_refused(world, directory, monkeypatch):
 def test_running_nodes_that_do_not_answer_are_not_restarted(world, directory):
     world.no_line_port |= set(HOSTS)
     directory.release += 1
+    assert "The cluster may be healthy" in refused(world, directory)
+    world.no_line_port.clear()
+    world.cut_off |= set(world.units)
     assert "no restart is known to be safe" in refused(world, directory)
 
 
