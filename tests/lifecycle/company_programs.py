@@ -104,8 +104,10 @@ def run_mirror_maker(cluster):
         properties += host.run(f"sed -n 's/^[a-z]/{alias}.&/p' {logins.directory_of(alias)}/client.properties")
     host.run("cat > mirror.properties", input=f"{properties}{_QUICK_START}new.plugin.discovery=service_load\n")
 
+    copy = f"old.{application.TOPIC}"
+    cluster.ask(f"acl add topic/{copy} --principal User:CN=shop --operation READ")
     with _running(host, "mirror", "connect-mirror-maker.sh mirror.properties"):
-        _wait_for_records(cluster, "new", f"old.{application.TOPIC}", _acknowledged(cluster))
+        _wait_for_records(cluster, "shop", copy, _acknowledged(cluster))
 
 
 def run_registry(cluster):

@@ -105,14 +105,19 @@ def tiered_properties(broker_id):
     return properties_in(properties.replace("broker11", f"broker{broker_id}"))
 
 
+def add_storage_plugin(cluster):
+    of_lab = tiered.tiered_properties(find_tiered_storage(CONNECT_RELEASE), ARCHIVE)
+    of_plugin = {key: value for key, value in of_lab.items() if not re.search("rlmm|metadata|system", key)}
+    cluster.admin.run(f"mkdir -m 777 {ARCHIVE}")
+    for host in BROKERS:
+        set_properties(cluster, host, of_plugin)
+
+
 def forget_login_of_tiered_storage(cluster):
     """The first broker stops after two minutes, and the roll restarts no other."""
-    of_plugin = tiered.tiered_properties(find_tiered_storage(CONNECT_RELEASE), ARCHIVE)
-    of_plugin = {key: value for key, value in of_plugin.items() if not re.search("rlmm|metadata|system", key)}
-    cluster.admin.run(f"mkdir -p -m 777 {ARCHIVE}")
     for broker_id, host in enumerate(BROKERS, 11):
         without_login = {key: value for key, value in tiered_properties(broker_id).items() if "rlmm" not in key}
-        set_properties(cluster, host, of_plugin | without_login)
+        set_properties(cluster, host, without_login)
 
     assert "broker 11 was back after its restart, but has not kept running" in cluster.operator.apply(status=5)
     changed = [host for host in BROKERS if "remote.log" in cluster.hosts[host].sudo("cat /etc/kafka/server.properties")]
@@ -196,6 +201,7 @@ STAGES = (
     add_listeners,
     log_in_at_listeners,
     renew_key_store,
+    add_storage_plugin,
     forget_login_of_tiered_storage,
     enable_tiered_storage,
     add_broker,
