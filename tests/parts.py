@@ -19,7 +19,7 @@ PARTS = {
         "tests/soak/",
         "tests/server/",
     ),
-    "installs": ("tests/docs/", "tests/tools/", "tests/test_setup.py", "tests/test_versions.py"),
+    "installs": ("tests/docs/", "tests/install/", "tests/tools/", "tests/test_setup.py", "tests/test_versions.py"),
     "clients": (
         "tests/lab/broker/",
         "tests/ops/command_config/",

@@ -11,7 +11,7 @@ import pytest
 pytestmark = pytest.mark.processes
 
 ROOT = Path(__file__).parent.parent
-SCRIPTS = ("tools/yakt", "tools/yakt-shell", "tools/test", "tools/_setup.py")
+SCRIPTS = ("tools/yakt", "tools/yakt-shell", "tools/test", "tools/pip", "tools/_setup.py", "yakt/install/__main__.py")
 
 
 def run(*command: str | Path, cwd: Path, **settings: str) -> subprocess.CompletedProcess[str]:
@@ -27,9 +27,10 @@ def clone(tmp_path: Path) -> Path:
     """A checkout without .venv, in which `yakt` only prints its arguments."""
     root = tmp_path / "check out"
     (root / "tools").mkdir(parents=True)
+    (root / "yakt" / "install").mkdir(parents=True)
     for name in SCRIPTS:
         shutil.copy(ROOT / name, root / name)
-    (root / "yakt").mkdir()
+    (root / "yakt" / "constraints.txt").touch()
     (root / "yakt" / "__main__.py").write_text("import sys\nprint(sys.prefix, *sys.argv[1:], sep='|')\n")
     write_project(root, "pip")
     return root

@@ -3,21 +3,22 @@
     python3 tools/_setup.py use      packages to run yakt
     python3 tools/_setup.py tests    packages for the tests and checks, too
 
-This script needs only Python 3.11 with venv and pip. A complete `.venv` contains a copy of the pyproject.toml that it
-was created from, `made-for-use.toml` or `made-for-tests.toml`. The scripts tools/yakt, tools/test and tools/yakt-shell
-run this file only if that copy is missing or differs. Two processes that run it at the same time take turns, and an
-interrupted set-up is completed by the next. Every error is one line on standard error, with exit status 1.
+This script needs only Python 3.11 with venv and pip. The versions are those of yakt/constraints.txt; yakt/install says
+what happens if one is not available. A complete `.venv` contains copies of both files that it was created from, such as
+`made-for-use.toml` and `made-for-use.txt`. The scripts tools/yakt, tools/test, tools/yakt-shell and tools/pip run this
+file only if a copy is missing or differs. Two processes that run it at the same time take turns, and an interrupted
+set-up is completed by the next. Every error is one line on standard error, with exit status 1.
 
 The checkout is not installed as a package. A .pth file with a relative path adds it, so that it can be moved.
 """
 
 # An old Python must be able to parse this file, to say that it is too old.
 import fcntl
+import importlib.util
 import os
 import shutil
 import subprocess
 import sys
-from collections import deque
 from pathlib import Path
 
 OLDEST = (3, 11)
@@ -37,18 +38,26 @@ def say(line):
     print("yakt: " + line, file=sys.stderr, flush=True)
 
 
-def new_enough_python():
-    """The real path of this Python, or of a newer one on PATH if this is too old.
+def load_installer():
+    """yakt/install, without the package around it, which may need the dependencies."""
+    spec = importlib.util.spec_from_file_location("installer", ROOT / "yakt" / "install" / "__main__.py")
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
+def suitable_python(installer):
+    """The real path of this Python, or of another one on PATH if this is too old or lacks venv.
 
     If the system replaces its Python later, a link to the real path breaks, and `.venv` is created again. A link to
     `/usr/bin/python3` would lead to another Python, without the packages.
     """
-    if sys.version_info >= OLDEST:
-        return os.path.realpath(sys.executable)
-    for minor in range(20, OLDEST[1] - 1, -1):
-        found = shutil.which("python3.%d" % minor)  # noqa: UP031
-        if found:
-            return os.path.realpath(found)
+    # If no Python has venv, the error of one that is new enough says what to install.
+    for modules in ("ensurepip, tomllib", "tomllib"):
+        own = [sys.executable] if sys.version_info >= OLDEST else []
+        for python in (*own, *installer.PYTHONS):
+            if installer.can_import(python, modules):
+                return os.path.realpath(shutil.which(python))
     raise SetupError(
         "Python %d.%d or newer is needed, %s is %s: install one, or name it, PYTHON=/path/to/python3.11"  # noqa: UP031
         % (*OLDEST, sys.executable, sys.version.split()[0])
@@ -99,62 +108,69 @@ def last_line(output):
     return (errors or lines or ["no output"])[-1]
 
 
-def install(purpose):
-    """Run pip. At a terminal, show which package it is working on."""
+def show_progress(line):
+    """At a terminal, show which package pip is working on."""
+    step = line.split()
+    if sys.stderr.isatty() and step[:1] in (["Collecting"], ["Installing"]):
+        print(f"\r\033[Kyakt: {' '.join(step[:2])[:70]}", end="", file=sys.stderr, flush=True)
+
+
+def install(purpose, installer):
     wanted = requirements(purpose)
     say(f"installing {len(wanted)} packages and their dependencies into {VENV} (only once, about a minute)")
-    command = [PYTHON, "-P", "-m", "pip", "install", "--disable-pip-version-check", "--no-input", *wanted]
-    words = deque(maxlen=200)
-    with subprocess.Popen(
-        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace"
-    ) as pip:
-        for line in pip.stdout:
-            words.append(line)
-            step = line.split()
-            if sys.stderr.isatty() and step[:1] in (["Collecting"], ["Installing"]):
-                print(f"\r\033[Kyakt: {' '.join(step[:2])[:70]}", end="", file=sys.stderr, flush=True)
-        if sys.stderr.isatty():
-            print("\r\033[K", end="", file=sys.stderr, flush=True)
-    if pip.returncode != 0:
-        output = "".join(words)
+    command = [str(PYTHON), "-P", "-m", "pip", "install", "--no-input", *wanted]
+    try:
+        warnings = installer.run_pinned(command, installer.tested_pins(ROOT), show_progress)
+    except installer.InstallError as exc:
+        output = str(exc)
         if "Errno -" in output or "NewConnectionError" in output or "No matching distribution" in output:
             raise SetupError(
                 "pip could not download the packages that pyproject.toml names: "
                 f"{last_line(output)}; check the network and pip's index, and start again"
-            )
-        raise SetupError(f"pip install failed: {last_line(output)}")
+            ) from None
+        raise SetupError(f"pip install failed: {last_line(output)}") from None
+    finally:
+        if sys.stderr.isatty():
+            print("\r\033[K", end="", file=sys.stderr, flush=True)
+    for warning in warnings:
+        say(f"warning: {warning}")
 
 
-def set_up(purpose):
-    project = (ROOT / "pyproject.toml").read_bytes()
+def set_up(purpose, installer):
+    sources = (ROOT / "pyproject.toml", ROOT / installer.CONSTRAINTS)
+    stamps = {
+        VENV / f"made-for-{part}{source.suffix}": source.read_bytes()
+        for part in PURPOSES[purpose]
+        for source in sources
+    }
     lock = os.open(ROOT / "tools", os.O_RDONLY)  # locking a directory needs no lock file
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         say("waiting for another process that is creating .venv")
         fcntl.flock(lock, fcntl.LOCK_EX)
-    stamps = [VENV / f"made-for-{part}.toml" for part in PURPOSES[purpose]]
     works = venv_works()
-    if works and all(stamp.is_file() and stamp.read_bytes() == project for stamp in stamps):
+    if works and all(stamp.is_file() and stamp.read_bytes() == content for stamp, content in stamps.items()):
         return  # the process that held the lock has done it
     if not works:
         say(f"creating {VENV}")
         make_venv()
-    install(purpose)
+    install(purpose, installer)
     # With PYTHONDONTWRITEBYTECODE, as in many containers, every start would compile the checkout again.
     subprocess.run([PYTHON, "-P", "-m", "compileall", "-qq", ROOT / "yakt"], check=False)
-    for stamp in stamps:
-        stamp.write_bytes(project)
+    for stamp, content in stamps.items():
+        stamp.write_bytes(content)
 
 
 def main():
     purpose = sys.argv[1] if len(sys.argv) == 2 else ""
     if purpose not in PURPOSES:
         raise SetupError("usage: _setup.py use | tests")
-    python = new_enough_python()
-    if sys.version_info < OLDEST:
+    installer = load_installer()
+    python = suitable_python(installer)
+    if python != os.path.realpath(sys.executable):
         os.execv(python, [python, os.path.abspath(__file__), purpose])
-    set_up(purpose)
+    set_up(purpose, installer)
 
 
 if __name__ == "__main__":
