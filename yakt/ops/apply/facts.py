@@ -61,6 +61,10 @@ class Found:
     has_stray_process: bool = False
     """Whether the server runs outside its service."""
     release: Release | None = None
+    replaced_packages: Sequence[str] = ()
+    """What the wheels beside YAKt's would change in a node's venv, such as "h11 0.16.0 instead of 0.14.0"."""
+    declined_packages: Sequence[str] = ()
+    """Such changes that pip has already failed to make with the same wheels."""
     kafka_version: str = ""
     """That of the jars in /opt/kafka, such as 4.1.1; empty if it is unknown."""
     missing_files: Sequence[str] = ()

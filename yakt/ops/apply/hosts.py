@@ -11,8 +11,9 @@ from functools import partial
 from typing import TypeVar
 
 from yakt.client.output import complain
+from yakt.install.__main__ import WARNING
 from yakt.metadata.printable import printable
-from yakt.ops.apply import script_input
+from yakt.ops.apply import releases, script_input
 from yakt.ops.apply.facts import Directory, Found, Process, Service
 from yakt.ops.apply.goal import Goal, Release, Server, Setup
 from yakt.ops.apply.journal_excerpt import excerpt
@@ -22,7 +23,7 @@ from yakt.ops.apply.setups import setup_of
 from yakt.ops.apply.ssh import FACT, SSH, RootShell, ShellError
 from yakt.ops.apply.wheels import Wheels
 from yakt.ops.directory import broker_files
-from yakt.ops.directory.installation import Role
+from yakt.ops.directory.installation import NODE, Role
 
 PARALLEL_MAX = 64
 ANSWER_S = 120.0
@@ -141,7 +142,10 @@ class SshHosts:
 
     def _inspect(self, server: Server) -> Found:
         ask = partial(self._shells[server.host].run, timeout_s=ANSWER_S)
-        facts = _facts(ask(f"{script_input.for_server(self._goal, server, self._run_id)}\ninspect_server"))
+        variables = script_input.for_server(self._goal, server, self._run_id)
+        if server.role == NODE and self._wheels is not None and self._wheels.offers:
+            variables += f"\n{self._wheels.script_variables()}"
+        facts = _facts(ask(f"{variables}\ninspect_server"))
         files = {
             path: _text(encoded) for path in script_input.files_of(self._goal, server) for encoded in facts[str(path)]
         }
@@ -164,6 +168,8 @@ class SshHosts:
             has_machine_record=bool(facts["record"]),
             has_stray_process=bool(facts["stray"]),
             release=Release(release[0], release[-1]) if release else None,
+            replaced_packages=facts["replaced"],
+            declined_packages=facts["declined"],
             kafka_version="".join(facts["kafka"][:1]),
             missing_files=facts["missing"],
             has_noexec_temporary_directory=bool(facts["noexec"]),
@@ -178,15 +184,17 @@ class SshHosts:
         self._run(server, script_input.for_switch(self._goal, switch), script_input.check_command(server))
 
     def _stage_release(self, node: Server, wheels: Wheels) -> None:
-        release = wheels.release
-        if _facts(self._run(node, shlex.join(["choose_venv", f"{release.version} {release.digest}"])))["venv"]:
+        variables = wheels.script_variables()
+        if _facts(self._run(node, variables, wheels.choose_command()))["venv"]:
             return
         for path in (wheels.main, *wheels.dependencies):
             with path.open("rb") as file:
                 while piece := file.read(_UPLOAD_BYTES):
                     self._run(node, script_input.stage_file(f"wheels/{path.name}", "root", piece))
-        options = ["--no-index"] if wheels.need_no_index else []
-        self._run(node, shlex.join(["build_venv", release.version, wheels.main.name, *options]))
+        output = self._run(node, variables, wheels.build_command())
+        warnings = [line.removeprefix(WARNING) for line in output.splitlines() if line.startswith(WARNING)]
+        for warning in (*warnings, *map(releases.describe_declined, _facts(output)["declined"])):
+            complain(printable(f"{WARNING}{node}: {warning}"))
 
     def _switch_command(self, server: Server, function: str) -> str:
         return f"sh {script_input.stage_of(server, self._run_id)}/switch {function}"

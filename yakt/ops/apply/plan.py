@@ -9,7 +9,7 @@ import attrs
 import tomli
 
 from yakt.config.settings import Config
-from yakt.ops.apply import disks
+from yakt.ops.apply import disks, releases
 from yakt.ops.apply.facts import Facts, Found, Process, Service
 from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.directory.formats import decoded
@@ -195,7 +195,7 @@ def _switch(goal: Goal, server: Server, found: Found, kept: Sequence[Path], *, i
     files = tuple(
         path for path, text in wanted.files.items() if found.setup.files.get(path) != text and path not in kept
     )
-    needs_release = is_node and goal.release is not None and goal.release != found.release
+    needs_release = is_node and releases.needs_other_venv(goal.release, found)
     new_directories = disks.unformatted(wanted, found)
 
     if not found.is_running:

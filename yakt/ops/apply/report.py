@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from yakt.ops.apply import access, lost_records, stores
+from yakt.ops.apply import access, lost_records, releases, stores
 from yakt.ops.apply.goal import Setup
 from yakt.ops.apply.harm import Harm, harm_lines
 from yakt.ops.apply.plan import Action, Plan, Switch
@@ -47,7 +47,7 @@ def _reasons(plan: Plan, switch: Switch) -> Iterator[str]:
     elif found.is_stale:
         yield f"the process is older than its files or {switch.server.role.software}"
     if switch.needs_release and plan.goal.release is not None:
-        yield f"YAKt {plan.goal.release.version}"
+        yield from releases.describe_changes(plan.goal.release, found)
     for path in switch.files:
         yield describe_file(path, found.setup, plan.goal.servers[switch.server])
     for directory in switch.new_directories:
@@ -103,9 +103,13 @@ def warnings(plan: Plan) -> Iterator[str]:
 
     yield from harm_lines(lost_records.overridden_files(plan))
 
-    releases = {node.host: release for node in plan.nodes if (release := facts.found[node].release)}
-    if plan.goal.release is None and len(set(releases.values())) > 1:
-        versions = ", ".join(f"{host} has {release.version}" for host, release in releases.items())
+    for node in plan.nodes:
+        if node not in plan.switches or not plan.switches[node].needs_release:
+            yield from (f"{node}: {releases.describe_declined(one)}" for one in facts.found[node].declined_packages)
+
+    builds = {node.host: release for node in plan.nodes if (release := facts.found[node].release)}
+    if plan.goal.release is None and len(set(builds.values())) > 1:
+        versions = ", ".join(f"{host} has {release.version}" for host, release in builds.items())
         yield f"the nodes have different builds of YAKt ({versions}): choose one with --wheel FILE"
 
 

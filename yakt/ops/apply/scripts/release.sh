@@ -1,5 +1,7 @@
 # shellcheck shell=sh
 # A node's venvs: which release each one has, and how a new one is built.
+# wheels.py sets OFFERS, the wheels beside YAKt's, and INSTALLER, the text of yakt/install, where they are needed.
+# shellcheck disable=SC2086
 
 # The version and the digest of YAKt in the venv $1, as wheels.py computes them; nothing if it has none.
 release_in() {
@@ -19,9 +21,45 @@ inspect_node() {
     release=$(release_in "$SOFTWARE")
     fact release "$release"
     if grep -qsxF -e "$CLUSTER_ID" "$MACHINE_RECORD"; then fact record; fi
-    if [ -z "$release" ] && ! python3 -c 'import ensurepip, tomllib' 2> /dev/null; then
-        fact lacks "Python 3.11 or newer with venv"
+    if [ -z "$release" ]; then
+        find_python > /dev/null || fact lacks "Python 3.11 or newer with venv"
+        return
     fi
+
+    if has_declined_offers "$SOFTWARE"; then kind=declined; else kind=replaced; fi
+    for difference in $(differences_in "$SOFTWARE"); do fact $kind "$difference"; done
+}
+
+# The system's python3 can be older than one beside it. Debian and Ubuntu ship ensurepip in a separate package.
+find_python() {
+    for python in python3 $(seq -f python3.%g 20 -1 11); do
+        if "$python" -c 'import ensurepip, tomllib' 2> /dev/null; then
+            echo "$python"
+            return
+        fi
+    done
+    return 1
+}
+
+# Which packages of the venv $1 the offered wheels would replace. No Python starts if it has all their versions.
+differences_in() {
+    [ -n "${OFFERS-}" ] || return 0
+    installed=$(find "$1/lib/" -maxdepth 3 -name '*.dist-info' -printf '%f\n')
+    printf '%s\n' "$OFFERS" | sed -E 's/^([^-]*-[^-]*).*/\1.dist-info/' | grep -qvixF -e "$installed" || return 0
+    "$1/bin/python" -I -B -c "$INSTALLER" compare -- $OFFERS 2> /dev/null ||
+        echo "the wheels beside YAKt's instead of packages that could not be compared with them"
+}
+
+# Whether pip has had these very wheels for the venv $1, and could not use all of them. Another venv would be no better.
+has_declined_offers() {
+    [ -e "$1/.declined" ] && [ "$(cat "$1/.declined")" = "${OFFERS-}" ]
+}
+
+record_declined_offers() {
+    differences=$(differences_in "$1")
+    [ -n "$differences" ] || return 0
+    printf '%s\n' "$OFFERS" > "$1/.declined"
+    for difference in $differences; do fact declined "$difference"; done
 }
 
 # The extras, apart from the usual ones, that the venv $1 has.
@@ -41,12 +79,21 @@ has_wanted_extras() {
     done
 }
 
-# Looks for a venv of an earlier run that has the release $1.
-choose_venv() {
-    for venv in $(set +f; ls -d "$SOFTWARE"-* 2> /dev/null); do
+# The venvs of earlier runs that have the release $1. The newest is first, as it may have a dependency's fix.
+venvs_with() {
+    for venv in $(set +f; ls -dt "$SOFTWARE"-* 2> /dev/null); do
         if [ -e "$venv/.incomplete" ]; then
             rm -rf "$venv"
         elif [ "$(release_in "$venv")" = "$1" ] && has_wanted_extras "$venv"; then
+            echo "$venv"
+        fi
+    done
+}
+
+# Looks for a venv that has the release $1 and the offered wheels.
+choose_venv() {
+    for venv in $(venvs_with "$1"); do
+        if has_declined_offers "$venv" || [ -z "$(differences_in "$venv")" ]; then
             ln -sfT "$venv" "$STAGE/venv"
             fact venv
             return
@@ -54,20 +101,32 @@ choose_venv() {
     done
 }
 
-# $1 is the version, $2 the name of the staged wheel, and the rest are options of pip.
+# $1 is the release, $2 the name of the staged wheel, and the rest are options of yakt/install.
 build_venv() {
-    venv=$(mktemp -d "$SOFTWARE-$1-XXXXXX")
-    touch "$venv/.incomplete"
+    release=$1
     wheel=$STAGE/wheels/$2
     shift 2
     all_extras=$EXTRAS
     for extra in $(wanted_extras); do all_extras=$all_extras,$extra; done
+    python=$(find_python) || fail "the host lacks Python 3.11 or newer with venv: see docs/apply.md for what it needs"
 
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install -q --disable-pip-version-check --find-links "$STAGE/wheels" "$@" "${wheel}[$all_extras]" ||
-        fail "pip has failed. A host without a package index needs the wheels for yakt[$all_extras] beside YAKt's."
-    chmod -R a+rX "$venv"
-    sync -f "$venv"
-    rm -r "$venv/.incomplete" "$STAGE/wheels"
+    venv=$(mktemp -d "$SOFTWARE-${release% *}-XXXXXX")
+    touch "$venv/.incomplete"
+    "$python" -m venv "$venv"
+    if "$venv/bin/python" -I -c "$INSTALLER" venv "$venv" --wheel "$wheel" --extras "$all_extras" "$@"; then
+        chmod -R a+rX "$venv"
+        sync -f "$venv"
+        rm "$venv/.incomplete"
+    else
+        venv=$(venv_for_rollback "$release") ||
+            fail "pip has failed. A host without a package index needs the wheels for yakt[$all_extras] beside YAKt's."
+    fi
+    record_declined_offers "$venv"
+    rm -r "$STAGE/wheels"
     ln -sfT "$venv" "$STAGE/venv"
+}
+
+# A rollback must not depend on pip, even if the wheels of a later release's dependencies lie beside the earlier one.
+venv_for_rollback() {
+    [ "$(release_in "$SOFTWARE")" != "$1" ] && venvs_with "$1" | sed -n 1p | grep .
 }

@@ -16,7 +16,7 @@ from yakt.metadata.printable import printable
 from yakt.net.address import Address
 from yakt.ops.certs import DAYS
 from yakt.ops.directory import broker_files, installation, merging
-from yakt.ops.directory.installation import BROKER, CLIENT_CONFIG, EXTRAS, NODE, PROMETHEUS_CONFIG
+from yakt.ops.directory.installation import BROKER, CLIENT_CONFIG, NODE, PROMETHEUS_CONFIG
 from yakt.ops.directory.layout import NODE_PORTS, Layout, Server, addresses
 from yakt.ops.directory.logins import PAGE_PASSWORD, PAGE_USER
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, RESERVE_SCRIPT, Files
@@ -24,7 +24,8 @@ from yakt.ops.directory.server_files import node_configs
 
 WIDTH = 80
 PROMETHEUS_FILES = "prometheus.pem prometheus.key ca.pem alerts.yml"
-BUILD_WHEEL = "python3 -m pip wheel --no-deps --wheel-dir dist ."
+BUILD_WHEEL = "tools/pip wheel --no-deps --wheel-dir dist ."
+INSTALL_WHEEL = f"sudo python3 yakt-{__version__}-py3-none-any.whl/yakt/install venv {NODE.software}"
 WHY_RESERVE = f"{RESERVE_SCRIPT} sets 1 % of each volume aside, at most 1 GiB, in case it fills (docs/full-disks.md)."
 LEAVE_COPY = f"cd {BROKER.state}"
 """The user kafka may not enter the copied directory, and Java does not start in a directory that it cannot read."""
@@ -198,8 +199,7 @@ class Guide:
         yield Step(
             f"Start the nodes. {self.copy(nodes)}, put the wheel into it, and run this in it. {WHY_RESERVE}",
             [
-                f"sudo python3 -m venv {NODE.software}",
-                f"sudo {NODE.software}/bin/pip install './yakt-{__version__}-py3-none-any.whl[{EXTRAS}]'",
+                INSTALL_WHEEL,
                 f"sudo chmod -R a+rX {NODE.software}",
                 f"sudo {installation.LINK_PROGRAMS}",
                 f"sudo {installation.CREATE_NODE_USER}",
