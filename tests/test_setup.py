@@ -1,12 +1,15 @@
 """tools/_setup.py: the scripts create .venv when it is missing or out of date, and report errors in one line."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+from tests.install.packages import BROKEN, write_wheel
 
 pytestmark = pytest.mark.processes
 
@@ -131,8 +134,8 @@ def test_usage(clone: Path) -> None:
 @pytest.mark.external
 @pytest.mark.slow
 @pytest.mark.before_release
-def test_a_fresh_clone_of_this_checkout(tmp_path: Path) -> None:
-    """With the real packages, from pip's index."""
+def test_a_fresh_clone_of_this_checkout_and_its_wheel(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With the real packages from pip's index, which also offers broken releases, and lacks one pinned version."""
     probe = [sys.executable, "-m", "pip", "download", "--no-deps", "--quiet", "--dest", str(tmp_path), "attrs"]
     try:
         is_reached = subprocess.run(probe, capture_output=True, timeout=120).returncode == 0
@@ -144,7 +147,22 @@ def test_a_fresh_clone_of_this_checkout(tmp_path: Path) -> None:
         pytest.skip("git is not installed, or this checkout is not a repository")
     clone = tmp_path / "yakt"
     subprocess.run(["git", "clone", "--quiet", str(ROOT), str(clone)], check=True)
+    for name in ("cattrs", "outcome", "flit_core"):
+        write_wheel(tmp_path / "newer", name, "999", code=BROKEN)
+    monkeypatch.setenv("PIP_FIND_LINKS", f"{os.environ.get('PIP_FIND_LINKS', '')} {tmp_path / 'newer'}")
+    pins = clone / "yakt" / "constraints.txt"
+    pins.write_text(re.sub(r"(?m)^idna==\S+", "idna==3.0.99", pins.read_text()))
+
     helped = run(clone / "tools" / "yakt", "--help", cwd=tmp_path)
     assert helped.returncode == 0, helped.stderr
     assert "check-config" in helped.stdout
+    assert "warning: pip cannot install the tested idna==3.0.99" in helped.stderr
+
+    built = run(clone / "tools" / "pip", "wheel", "--no-deps", "--wheel-dir", "dist", ".", cwd=clone)
+    assert built.returncode == 0, built.stderr
+    [wheel] = clone.glob("dist/*.whl")
+    installed = run(sys.executable, wheel / "yakt" / "install", "venv", "node", cwd=tmp_path)
+    assert installed.stderr.count("warning") == 1, installed.stderr
+    for python in (clone / ".venv/bin/python", tmp_path / "node/bin/python"):
+        assert run(python, "-c", "import cattrs, trio, yakt.server.serve", cwd=tmp_path).returncode == 0
     assert run(clone / "tools" / "test", "--version", cwd=tmp_path).returncode == 0

@@ -119,7 +119,8 @@ def check_release_by_hand(cluster):
     """The venv of the old release has an extra, which the new one must get too."""
     host = cluster.hosts["n1"]
     software.bring_wheels(host)
-    cluster.operator.follow_manual("operations.md", "Upgrade by hand", 0, 2, VERSION="0.9.0")
+    cluster.operator.follow_manual("operations.md", "Roll back by hand", VERSION="0.9.0")
+    cluster.operator.follow_manual("operations.md", "Upgrade by hand", 2)
     assert "n1 has 0.9.0" in cluster.operator.apply("--dry-run")
 
     host.sudo("cd /opt/yakt/lib/*/site-packages; install -D /dev/null gssapi-1.dist-info/RECORD")
@@ -203,16 +204,16 @@ def test_a_broker_without_java_or_with_its_own_settings_or_trust_store_is_notice
 
 def test_hosts_without_an_index_install_the_wheels_of_the_dependencies(hosts, new_wheel):
     build, install, *_ = manual.scripts("install.md", "Hosts without internet access")
-    machine.run("sh", "-ec", build.replace("python3", sys.executable), cwd=new_wheel.sources)
+    machine.run("sh", "-ec", f"export PYTHON={sys.executable}\n{build}", cwd=new_wheel.sources)
     machine.run("install", "-m", "644", *new_wheel.sources.glob("dist/*.whl"), hosts.shared)
     cluster = Cluster(hosts, has_brokers=False)
     node, laptop = hosts.boot("n1", "shop")
     for host in (node, laptop):
         software.hide_packages(host)
 
-    laptop.run("mkdir dist; cp /mnt/*.whl dist; python3 -m venv venv")
-    laptop.run(f". venv/bin/activate\n{install.replace('VERSION', new_wheel.version)}")
-    assert new_wheel.version in laptop.run("venv/bin/yakt --version")
+    laptop.run("mkdir dist; cp /mnt/*.whl dist")
+    laptop.run(install.replace("VERSION", new_wheel.version))
+    assert new_wheel.version in laptop.run("yakt/bin/yakt --version")
 
     tasks.use_apply(cluster, new_wheel)
     cluster.operator.type("yakt init cluster --hosts n1 --brokers b1,b2,b3 --release-version 4.4", after="")

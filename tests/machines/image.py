@@ -114,7 +114,7 @@ def _build(scratch, packages, finish):
 def _install_dependencies(root):
     """Guests reach no package index, and their pip is slow. So it finds everything but YAKt already installed."""
     download = (sys.executable, "-m", "pip", "--python", "/usr/bin/python3", "download")
-    run(*download, "--dest", root / "root/wheels", *dependencies())
+    run(*download, "--constraint", SOURCES / "yakt/constraints.txt", "--dest", root / "root/wheels", *dependencies())
     run("chroot", root, "/usr/bin/python3", "-m", "venv", "/opt/yakt")
     run("chroot", root, "env", "-i", "/opt/yakt/bin/pip", "install", "--find-links", "/root/wheels", *dependencies())
 

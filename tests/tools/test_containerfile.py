@@ -48,6 +48,9 @@ def build(root: Path) -> None:
 @pytest.mark.processes
 def test_the_image_runs_a_secure_node_that_is_healthy_and_stops_in_order(tmp_path: Path, certs: Path) -> None:
     build(tmp_path)
+    pins = (ROOT / "yakt/constraints.txt").read_text()
+    [trio] = tmp_path.glob("opt/yakt/lib/*/site-packages/trio-*.dist-info")
+    assert f"\n{trio.stem.replace('-', '==')} " in pins
     [config] = dev_configs(tmp_path / "data", nodes=1, base_port=0)
     file = tmp_path / "node.toml"
     tls = f'certificate = "{certs}/node1.pem"\nkey = "{certs}/node1.key"\nauthorities = "{certs}/ca.pem"\n'

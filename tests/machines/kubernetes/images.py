@@ -7,6 +7,7 @@ import re
 
 from tests.machines.host import run
 from tests.machines.image import cached, cached_disk, dependencies, install_debian
+from tests.support.releases import SOURCES
 
 REGISTRY = "localhost"
 SANDBOX_IMAGE = f"{REGISTRY}/pause:1"
@@ -80,7 +81,8 @@ def _base_files(python):
     def build(scratch):
         install_debian(scratch / "root", _BASE_PACKAGES)
         run("micromamba", "create", "-y", "-p", scratch / "python", "-c", "conda-forge", f"python={python}", "pip")
-        run(scratch / "python/bin/python3", "-m", "pip", "download", "--dest", scratch / "root/wheels", *wheels)
+        pip = (scratch / "python/bin/python3", SOURCES / "yakt/install", "pip")
+        run(*pip, "download", "--dest", scratch / "root/wheels", *wheels)
         run("cp", "-a", "python/bin", "python/lib", "root/usr/local", cwd=scratch)
         run("tar", "-cf", "base.tar", *(f"--exclude={path}" for path in _UNUSED), "-C", "root", ".", cwd=scratch)
         return scratch / "base.tar"

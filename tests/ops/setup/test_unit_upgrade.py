@@ -11,7 +11,7 @@ NEW = (SOURCES / "tools/yakt.service").read_text()
 OLD = NEW.replace("StateDirectory=yakt yakt-machine\n", "StateDirectory=yakt\n")
 PACKAGED = "opt/yakt/lib/python3.11/site-packages/yakt/ops/setup/yakt.service"
 INSTALLED = "etc/systemd/system/yakt.service"
-SUDO = f'sudo() {{ case $1 in */pip) cp new {PACKAGED};; install) "$@";; esac; }}\n'
+SUDO = f'sudo() {{ case $1 in */python) cp new {PACKAGED};; install) "$@";; esac; }}\n'
 
 
 @pytest.fixture
