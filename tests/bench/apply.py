@@ -1,6 +1,7 @@
 """`yakt apply` with nothing to do, for 3 and for 30 hosts that are 80 ms away: `python -m tests.bench.apply`, as root.
 
 Each host has systemd, sshd and a real broker, and three also have a node. All of them share this machine's cores.
+The directory is in a git repository with 10,000 commits.
 """
 
 import statistics
@@ -24,6 +25,7 @@ from tests.support.releases import SOURCES
 HOSTS = [f"b{number}" for number in range(1, 31)]
 ADDED_AT_ONCE = 9
 ROUNDS = 5
+COMMITS = 10_000
 _TIMED = """
 import resource, subprocess, time
 began = time.monotonic()
@@ -51,6 +53,14 @@ def distant_administrator(hosts):
         yield
 
 
+def add_history(cluster):
+    """Each commit has another version of a broker's settings."""
+    commit = "commit refs/heads/main\ncommitter Operator <operator@example.com> 0 +0000\ndata 0\n"
+    change = "M 644 inline b1/server.properties\ndata <<END\nnum.io.threads={}\nEND\n"
+    history = "".join(commit + change.format(number) for number in range(COMMITS))
+    cluster.admin.run("cd cluster; git init -q -b main; git fast-import --quiet; git add -A", input=history)
+
+
 def measure(cluster):
     rounds = [map(float, cluster.admin.run("python3", input=_TIMED).split()) for _ in range(ROUNDS)]
     return [statistics.median(figures) for figures in zip(*rounds, strict=True)]
@@ -66,6 +76,7 @@ def compare_sizes(hosts, wheel):
 
     with distant_administrator(hosts):
         tasks.set_up_by_apply(cluster, wheel)
+        add_history(cluster)
         small_s, small_mb = measure(cluster)
         for first in range(len(BROKERS), len(HOSTS), ADDED_AT_ONCE):
             cluster.operator.type(f"yakt init cluster --add-brokers {','.join(HOSTS[first : first + ADDED_AT_ONCE])}")

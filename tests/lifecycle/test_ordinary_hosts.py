@@ -99,6 +99,7 @@ def test_the_upgrade_from_0_10_0_restarts_no_broker(hosts, wheel_of, new_wheel):
     operator.type("yakt init cluster --update", after="")
     printed = operator.type(f"yakt apply cluster --wheel dist/{new_wheel.file.name}", after="")
     assert ("node 1: restarting" in printed, "/etc/kafka/other differs" in printed) == (True, True)
+    assert "/etc/kafka/same is newer than the broker's process" in printed
     assert broker_process(cluster) == before
 
     cluster.admin.run("echo renewed > cluster/b1/same")

@@ -57,7 +57,14 @@ def test_somebody_elses_service_behind_a_wrapper_is_not_restarted(goal, hosts, n
         process=Process.RUNNING, service=Service.ENABLED, directories=disks
     )
     nodes.quorum.return_value = attrs.evolve(nodes.quorum.return_value, brokers={})
-    assert "b2: broker 12: the service kafka runs on this host, but neither" in refused()
+    assert "b2: broker 12: a broker runs on this host, but neither" in refused()
+
+
+def test_nobody_is_told_to_stop_somebody_elses_broker_under_another_unit(goal, hosts, nodes):
+    disks = dict.fromkeys(goal.servers[goal.brokers[1]].directories, Directory())
+    hosts.inspect.return_value[0][goal.brokers[1]] = Found(has_stray_process=True, directories=disks)
+    said = refused()
+    assert ("Leave it running" in said, "stop " in said) == (True, False)
 
 
 def test_a_blocked_port_is_reported_as_such(goal, nodes):

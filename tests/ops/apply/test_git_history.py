@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.ops.apply.mocks import append, dry_run, install, refused
+from tests.support.init_directories import init
 from yakt.ops.apply import command
 from yakt.ops.apply.git_history import committed_texts
 
@@ -82,3 +83,22 @@ def test_a_discarded_branch_and_other_line_ends_count(tmp_path, monkeypatch, obj
     assert committed_texts(tmp_path, {file: "side\n"}) == []
     git("merge -q --no-ff -s ours side -m merge")
     assert committed_texts(tmp_path, {file: "side\r\n"}) == ["side\r\n"]
+
+
+def test_the_files_of_an_earlier_cluster_in_the_same_repository_stay_those_of_another(hosts, nodes, colleague):
+    shutil.rmtree("cluster")
+    init("--hosts n1,n2,n3 --brokers n1,b2,b3 --release-version 4.2")
+    git("add -A")
+    git("commit -qm another")
+    assert refused().count("Leave it running") == 6
+
+
+def test_a_secret_that_git_could_get_is_named_until_the_advice_is_followed(colleague):
+    append("plugin.password=${file:/etc/kafka/secrets.properties:password}", "b2/server.properties")
+    Path("cluster/b2/secrets.properties").write_text("password=secret")
+    assert "git does not ignore b2/secrets.properties" in dry_run()
+    git("add -A")
+    init("--update")
+    assert "git does not ignore" in dry_run()
+    git("rm --cached cluster/b2/secrets.properties")
+    assert "git does not ignore" not in dry_run()

@@ -1,6 +1,7 @@
 """A file of the user's that a server's settings name is installed like the server's key, unless it is unusable."""
 
-import os
+import base64
+import shlex
 import subprocess
 from pathlib import Path
 
@@ -9,8 +10,11 @@ import pytest
 
 from tests.ops.apply.mocks import append, change, dry_run, install, refused, replace
 from tests.support.init_directories import CLUSTER, files, init, yakt
+from yakt.ops.apply.script_input import staging_commands
+from yakt.ops.apply.wanted import goal_of
 from yakt.ops.directory.installation import BROKER
 from yakt.ops.directory.own_files import named_paths
+from yakt.ops.directory.reading import read
 
 APPS = "listener.name.apps."
 PASSWORD = "hunter22"
@@ -28,6 +32,7 @@ def company(tmp_path_factory):
     for name, days in (("first", 100), ("renewed", 200), ("ending", 13)):
         key, certificate = place / f"{name}.key", place / f"{name}.crt"
         request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=kafka"
+        request += " -addext subjectAltName=DNS:b2"
         openssl(*request.split(), "-days", days, "-keyout", key, "-out", certificate)
         stores |= {name: key.read_bytes() + certificate.read_bytes(), f"{name}.crt": certificate.read_bytes()}
     stores["mixed"] = key.read_bytes() + stores["first.crt"]
@@ -40,6 +45,9 @@ def company(tmp_path_factory):
     for name, words in conversions.items():
         openssl(*words, "-out", place / name)
         stores[name] = (place / name).read_bytes() + (b"" if name == "p12" else certificate.read_bytes())
+    openssl("x509", "-in", certificate, "-outform", "DER", "-out", place / "der")
+    openssl("pkcs12", "-export", "-nokeys", "-in", certificate, "-passout", f"pass:{PASSWORD}", "-out", place / "bare")
+    stores |= {"der": (place / "der").read_bytes(), "p12 without key": (place / "bare").read_bytes()}
     return stores | {"empty": b"", "half of p12": stores["p12"][:400]}
 
 
@@ -88,6 +96,12 @@ def test_a_new_or_renewed_store_restarts_its_broker(hosts, nodes, company):
         ("mixed", "", "its key is not that of its first certificate"),
         ("first.crt", "", "lacks its private key"),
         ("empty", "", "is empty"),
+        ("der", "", "is a certificate or a key in DER"),
+        (
+            "p12 without key",
+            f"{APPS}ssl.keystore.type=PKCS12\n{APPS}ssl.keystore.password={PASSWORD}",
+            "no private key",
+        ),
         ("traditional", "", "not in PKCS #8"),
         ("encrypted", "", f"set {APPS}ssl.key.password"),
         ("encrypted", f"{APPS}ssl.key.password={PASSWORD}!", "password is wrong"),
@@ -124,8 +138,10 @@ def test_a_good_store_is_staged_byte_for_byte_and_git_ignores_it(goal, hosts, no
     change(hosts, goal.brokers[1], is_stale=True)
     assert "far enough" in yakt("apply cluster --yes", status=1)
 
-    installed = hosts.inspect.return_value[0][goal.brokers[1]].setup.files[BROKER.config / name]
-    assert os.fsencode(installed) == company[store]
+    [switch] = hosts.prepare.call_args.args[0]
+    commands = map(shlex.split, staging_commands(goal_of(read(CLUSTER.absolute())), switch, "run"))
+    staged = {words[1]: base64.b64decode(words[3]) for words in commands if words[0] == "stage_file"}
+    assert staged[name.replace("/", "%")] == company[store]
     ignored = files()[".gitignore"].decode().splitlines()
     assert f"*{Path(name).suffix}" in ignored or f"/*/{name}" in ignored
 
@@ -143,6 +159,53 @@ def test_a_hosts_file_that_no_run_has_installed_stays_until_overwrite(goal, host
     assert said.endswith("except for the files that the warnings name.")
     put(company["renewed"])
     assert dry_run("--overwrite b2").endswith("b2: broker 12: restart: apps.pem")
+
+
+@pytest.mark.slow
+def test_new_settings_must_fit_the_file_that_stays_on_the_host(goal, hosts, nodes, company):
+    add_listener(company["first"])
+    install(hosts)
+    (CLUSTER / "admin/.applied").unlink()
+    put(company["encrypted"])
+    append(f"{APPS}ssl.key.password={PASSWORD}", "b2/server.properties")
+    assert "the host's /etc/kafka/apps.pem has no encrypted key" in refused()
+    assert "is encrypted with PBES2, which Kafka cannot read on Java 17" in dry_run("--overwrite b2")
+
+
+@pytest.mark.slow
+def test_a_problem_with_which_the_broker_runs_already_stops_no_other_edit(hosts, nodes, company):
+    add_listener(company["mixed"], more="plugin.file=/etc/kafka/empty")
+    put(b"", "empty")
+    install(hosts)
+    append("num.io.threads=9")
+    dry_run()
+
+
+@pytest.mark.slow
+def test_a_pasted_ca_with_a_no_break_space_is_named(nodes, company):
+    add_listener(company["first"], more=f"{APPS}ssl.truststore.location=/etc/kafka/company-ca.pem")
+    put(company["first.crt"].replace(b"\nM", "\n\N{NO-BREAK SPACE}M".encode(), 1), "company-ca.pem")
+    assert "b2/company-ca.pem has a damaged certificate" in refused()
+
+
+@pytest.mark.slow_variants
+@pytest.mark.parametrize(("host", "is_warned"), [("b2", False), ("b3", True)])
+def test_a_certificate_for_another_host_gets_a_warning(nodes, company, host, is_warned):
+    add_listener(company["first"])
+    replace("CLIENTS://b2:9092", "CLIENTS://b2:9092,APPS://b2:9093", "b2/server.properties")
+    replace("APPS://b2", f"APPS://{host}", "b2/server.properties")
+    init("--update")
+    assert ("apps.pem is not for" in dry_run()) == is_warned
+
+
+@pytest.mark.slow_variants
+@pytest.mark.parametrize("name", ["link.pem", "my apps.pem"])
+def test_a_file_that_cannot_be_installed_is_named(hosts, nodes, name):
+    append(f"plugin.file=/etc/kafka/{name}", "b2/server.properties")
+    (CLUSTER / "b2/link.pem").symlink_to("gone")
+    put(b"key", "my apps.pem")
+    install(hosts)
+    assert f"warning: b2/{name} is not installed as /etc/kafka/{name}" in dry_run(status=0)
 
 
 def test_a_store_that_neither_the_host_nor_the_directory_has_is_named(goal, hosts, nodes):
@@ -200,6 +263,7 @@ def test_another_ca_among_the_clusters_own_gets_a_warning(nodes, company, places
         ("", True),
         (f"{APPS}ssl.principal.mapping.rules=DEFAULT", True),
         (f"{APPS}ssl.principal.mapping.rules=RULE:^(.*)$/company:$1/", False),
+        (f"{APPS}ssl.principal.mapping.rules=RULE:^(CN=[^,]*),.*$/$1/", True),
         (f"{APPS}ssl.client.auth=none", False),
         ("listener.security.protocol.map=APPS:SASL_SSL,CLIENTS:SSL,CONTROLLER:SSL", False),
         (f"{APPS}ssl.truststore.location=/etc/pki/only-on-the-host.pem", True),

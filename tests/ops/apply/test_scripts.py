@@ -200,8 +200,8 @@ def test_an_own_file_in_a_subdirectory_is_installed_from_its_staged_name():
     ("name", "is_stray"),
     [
         ("lost+found", True),
-        ("backup", True),
-        *((name, False) for name in ("a.b-0", "a-0.5f-delete", "a-0.5f-stray", "remote-log-index-cache", ".snapshot")),
+        (".snapshot", True),
+        *((name, False) for name in ("a.b-0", "a-0.5f-delete", "a-0.5f-stray", "remote-log-index-cache")),
     ],
 )
 def test_a_directory_that_is_no_partition_is_reported(name, is_stray):
@@ -214,3 +214,12 @@ def test_the_release_of_kafka_is_that_of_its_newest_client():
     for name in ("kafka-clients-3.9.1.jar", "kafka-clients-4.10.0-test.jar", "kafka-clients-4.2.0.jar", "zstd-9.9.jar"):
         write(f"opt/kafka/libs/{name}")
     assert run("kafka_version") == ["4.10.0"]
+
+
+@pytest.mark.parametrize(
+    ("options", "environment", "is_reported"),
+    [("rw,noexec", "", True), ("rw", "", False), ("noexec", "KAFKA_OPTS=-Djava.io.tmpdir=/a", False)],
+)
+def test_a_temporary_directory_from_which_java_cannot_load_libraries_is_reported(options, environment, is_reported):
+    stand_ins = f"findmnt() {{ echo {options}; }}; property() {{ echo {environment}; }}"
+    assert ("fact noexec " in run(f"{stand_ins}; inspect_broker")) == is_reported

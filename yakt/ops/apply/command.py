@@ -17,7 +17,7 @@ from yakt.config.arguments import directory_path, parsed_by
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.net import open_files
-from yakt.ops.apply import access, lost_records, report
+from yakt.ops.apply import access, directory_warnings, lost_records, report
 from yakt.ops.apply.cluster import LineCluster
 from yakt.ops.apply.git_history import committed_texts
 from yakt.ops.apply.goal import Goal
@@ -31,7 +31,7 @@ from yakt.ops.apply.rollout import Rollout
 from yakt.ops.apply.wanted import goal_of
 from yakt.ops.apply.wheels import Wheels, read_wheels
 from yakt.ops.brokers import read_command
-from yakt.ops.directory import disk, ledger, secrets_in_git, trusted_cas
+from yakt.ops.directory import disk, ledger, secrets_in_git
 from yakt.ops.directory.logins import CA_FILE
 from yakt.ops.directory.paths import GITIGNORE, JOURNAL, STEPS
 from yakt.ops.directory.reading import ClusterDirectory, read
@@ -215,14 +215,8 @@ class _Run:
             self._progress.say(line)
         for line in report.lockouts(plan, self._directory.layout.rotation, self._directory.other_logins):
             self._progress.say(line)
-        corrections = (correction.text for correction in self._directory.corrections)
-        of_authorities = trusted_cas.warnings(self._directory.layout, self._directory.files)
-        for warning in (
-            *corrections,
-            *of_authorities,
-            *report.file_warnings(plan, time.time()),
-            *report.warnings(plan),
-        ):
+        of_directory = directory_warnings.warnings(self._directory, self._goal)
+        for warning in (*of_directory, *report.file_warnings(plan, time.time()), *report.warnings(plan)):
             _complain(f"warning: {warning}")
         return plan.has_work or has_roll
 

@@ -69,6 +69,8 @@ class Found:
     """That of the jars in /opt/kafka, such as 4.1.1; empty if it is unknown."""
     missing_files: Sequence[str] = ()
     """The stores and keytabs that the wanted settings name, and that neither the host nor the directory has."""
+    newer_own_files: Sequence[str] = ()
+    """The user's own files that are newer than the process, if no switch has recorded which it has read."""
     has_noexec_temporary_directory: bool = False
     lacks: Sequence[str] = ()
     """The software that the host needs."""
@@ -84,6 +86,11 @@ class Found:
     @property
     def has_partitions(self) -> bool:
         return any(directory.has_partitions for directory in self.directories.values())
+
+    def names_cluster(self, server: Server, cluster_id: str) -> bool:
+        """Whether the installed settings or a disk have this id."""
+        on_disks = {directory.meta.get("cluster.id") for directory in self.directories.values() if directory.meta}
+        return cluster_id in on_disks or cluster_id in self.setup.files.get(server.role.settings, "")
 
 
 @attrs.frozen

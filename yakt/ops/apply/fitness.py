@@ -1,11 +1,14 @@
-"""The reasons why a server could not run on its host with its new files. Pure. `refusals` collects them."""
+"""The reasons why a server could not run on its host with its new files. `refusals` collects them."""
 
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import attrs
+
 from yakt.metadata.features import RELEASES, kafka_release
 from yakt.metadata.kafka_releases import parse_release
+from yakt.ops.apply import stores
 from yakt.ops.apply.facts import Found
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Plan
@@ -23,12 +26,21 @@ def problems(plan: Plan, server: Server) -> Iterator[str]:
 
 
 def _unusable_files(plan: Plan, server: Server, found: Found) -> Iterator[str]:
-    """A file is judged when it or the settings change. One with which the server runs already stops no other work."""
-    switch = plan.switches[server]
+    """A problem with which the server runs already, such as a store that has expired, stops no other work."""
     settings = server.role.settings
-    for path, problem in plan.goal.file_problems.get(server, {}).items():
-        if (path in switch.files or settings in switch.files) and path not in plan.kept_files.get(server, ()):
-            yield f"{source_of(server.role, server.host, path)} {problem}"
+    resulting = plan.resulting_setup(server)
+    present = [path for path in resulting.own_paths if path in found.setup.files]
+    new_problems = stores.problems(resulting)
+    old_problems = stores.problems(attrs.evolve(found.setup, own_paths=present)) if new_problems else {}
+    for path, problem in new_problems.items():
+        source = source_of(server.role, server.host, path)
+        if old_problems.get(path) == problem and path not in plan.switches[server].files:
+            continue
+        if path in plan.kept_files.get(server, ()):
+            yield f"the host's {path} {problem}. To install {source} in its place, give --overwrite {server.host}"
+        else:
+            yield f"{source} {problem}"
+
     for missing in found.missing_files:
         is_installable = Path(missing).is_relative_to(server.role.config)
         place = (

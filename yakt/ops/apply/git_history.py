@@ -1,12 +1,13 @@
-"""Asks git which settings the cluster's directory has had, so that a team's copies know each other's edits.
+"""Asks git which settings the cluster's directory has had, and which of its secrets git does not ignore.
 
-Only the history of HEAD counts. A copy that has not pulled a colleague's commit is stale, and stays refused.
+With the history, a team's copies know each other's edits. Only that of HEAD counts.
+A copy that has not pulled a colleague's commit is stale, and stays refused.
 """
 
 import hashlib
 import os
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 GIT_S = 60.0
@@ -15,10 +16,20 @@ GIT_S = 60.0
 def committed_texts(directory: Path, texts: Mapping[Path, str]) -> list[str]:
     """Those texts that a commit has had at their path in the directory. Without git or a repository, there are none."""
     # Without --full-history, git skips a branch whose edits a merge has discarded, although a host may have them.
-    command = ["git", "-C", str(directory), "--literal-pathspecs", "rev-list", "--objects", "--full-history", "HEAD"]
+    listed = _git(directory, ["rev-list", "--objects", "--full-history", "--missing=allow-any", "HEAD"], texts)
+    object_ids = {line.partition(" ")[0] for line in listed}
+    return [text for text in texts.values() if not object_ids.isdisjoint(_object_ids(text))]
+
+
+def unignored(directory: Path, paths: Collection[Path]) -> list[str]:
+    """Those of these files that git has, or that the next `git add` would give it."""
+    return _git(directory, ["ls-files", "--cached", "--others", "--exclude-standard"], paths) if paths else []
+
+
+def _git(directory: Path, arguments: Sequence[str], paths: Iterable[Path]) -> list[str]:
     try:
         done = subprocess.run(
-            [*command, "--missing=allow-any", "--", *map(str, texts)],
+            ["git", "-C", str(directory), "--literal-pathspecs", *arguments, "--", *map(str, paths)],
             stdin=subprocess.DEVNULL,
             capture_output=True,
             env={**os.environ, "GIT_NO_LAZY_FETCH": "1"},
@@ -27,8 +38,7 @@ def committed_texts(directory: Path, texts: Mapping[Path, str]) -> list[str]:
         )
     except (OSError, subprocess.SubprocessError):
         return []
-    object_ids = {line.partition(b" ")[0].decode() for line in done.stdout.splitlines()}
-    return [text for text in texts.values() if not object_ids.isdisjoint(_object_ids(text))]
+    return done.stdout.decode(errors="replace").splitlines()
 
 
 def _object_ids(text: str) -> Iterator[str]:

@@ -70,8 +70,6 @@ class Goal:
     """The rotation's stage, as the ledger records it."""
     retiring_authorities: frozenset[str] = frozenset()
     """The digests of the CAs that the last rotation replaces."""
-    file_problems: Mapping[Server, Mapping[Path, str]] = attrs.Factory(dict)
-    """Why a server could not use one of its own files. That matters only if the run would make it read that file."""
     administrator: bytes | None = attrs.field(default=None, repr=False)
     """The certificate with which the run logs in, in DER form."""
     release: Release | None = None

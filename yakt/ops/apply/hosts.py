@@ -172,6 +172,7 @@ class SshHosts:
             declined_packages=facts["declined"],
             kafka_version="".join(facts["kafka"][:1]),
             missing_files=facts["missing"],
+            newer_own_files=facts["newer"],
             has_noexec_temporary_directory=bool(facts["noexec"]),
             lacks=facts["lacks"],
         )

@@ -54,7 +54,7 @@ class Plan:
     kept_files: Mapping[Server, Sequence[Path]]
     """The user's own files that differ on a host, and stay there because no run has installed them."""
     strangers: Sequence[Server]
-    """The servers whose service is running, but for something other than this cluster."""
+    """The servers on whose host a node or a broker runs that is not of this cluster."""
     new_voters: Sequence[Server]
     old_voter_ids: Sequence[int]
     retirements: Sequence[Server]
@@ -87,6 +87,12 @@ class Plan:
     @property
     def has_work(self) -> bool:
         return bool(self.switches or self.new_voters or self.old_voter_ids or self.retirements)
+
+    def resulting_setup(self, server: Server) -> Setup:
+        """The files that the server has after the run."""
+        wanted = self.goal.servers[server]
+        kept = {path: self.facts.found[server].setup.files[path] for path in self.kept_files.get(server, ())}
+        return attrs.evolve(wanted, files={**wanted.files, **kept})
 
     def own_setup(self, server: Server) -> Setup | None:
         """The files on the server's host, if they are its own."""
@@ -186,7 +192,7 @@ def _kept_files(goal: Goal, server: Server, found: Found, ledger: Ledger) -> lis
 
 def _is_stranger(goal: Goal, server: Server, facts: Facts, ledger: Ledger) -> bool:
     found = facts.found[server]
-    return found.is_running and not _is_of_this_cluster(goal, server, found, ledger)
+    return (found.is_running or found.has_stray_process) and not _is_of_this_cluster(goal, server, found, ledger)
 
 
 def _switch(goal: Goal, server: Server, found: Found, kept: Sequence[Path], *, is_new_cluster: bool) -> Switch | None:
@@ -261,10 +267,12 @@ def _needs_retirement(goal: Goal, server: Server, facts: Facts, ledger: Ledger) 
 
 
 def _is_of_this_cluster(goal: Goal, server: Server, found: Found, ledger: Ledger) -> bool:
-    """A host that a server has left may have gone to another cluster, whose servers have the same ids.
+    """A host may have gone to another cluster, whose servers have the same ids.
 
-    A broker's settings name the cluster only in a comment, which an edit on the host may have removed.
+    A broker's settings name the cluster only in a comment, which an edit may have removed.
     """
+    if found.names_cluster(server, goal.cluster_id):
+        return True
     settings = found.setup.files.get(server.role.settings, "")
-    cluster_ids = {directory.meta.get("cluster.id") for directory in found.directories.values() if directory.meta}
-    return goal.cluster_id in settings or goal.cluster_id in cluster_ids or ledger.knows(settings)
+    has_other_disks = any(directory.meta for directory in found.directories.values())
+    return bool(settings) and ledger.knows(settings) and not has_other_disks

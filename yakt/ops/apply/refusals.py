@@ -44,10 +44,10 @@ def refusals(plan: Plan, ledger: Ledger) -> list[str]:
 
 def _stranger(goal: Goal, server: Server) -> str:
     return (
-        f"{server}: the service {server.role.unit} runs on this host, but neither its files nor its disks have the id "
+        f"{server}: a {server.role.name} runs on this host, but neither its files nor its disks have the id "
         f"{goal.cluster_id}, so it may serve another cluster. Leave it running. Check that this is the right "
-        f"directory, and where `ssh {server.host}` leads. A host becomes free for this cluster only when its owner "
-        "has stopped that service"
+        f"directory, and where `ssh {server.host}` leads. The host becomes free for this cluster only when the owner "
+        f"of that {server.role.name} has stopped it"
     )
 
 
@@ -87,7 +87,7 @@ def _unknown_files(goal: Goal, server: Server, found: Found, ledger: Ledger) -> 
         yield (
             f"this directory has never had the host's {', '.join(unknown)}. If another copy of the directory is "
             "newer, pull its commits or use that copy. Otherwise copy the host's file here, or discard "
-            f" it with --overwrite {server.host}"
+            f"it with --overwrite {server.host}"
         )
 
 

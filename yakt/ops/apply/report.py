@@ -73,14 +73,19 @@ def file_warnings(plan: Plan, now: float) -> Iterator[str]:
                 f"{server.host}"
             )
 
-    expiring = []
+    doubts = []
     for server in plan.servers:
-        wanted = plan.goal.servers[server]
-        for path in wanted.own_paths:
-            setup = plan.facts.found[server].setup if path in plan.kept_files.get(server, ()) else wanted
+        setup = plan.resulting_setup(server)
+        for path in setup.own_paths:
             if warning := stores.expiry_warning(setup.files[path], now):
-                expiring.append(Harm(server, f"{path} {warning}: put a renewed file into the host's directory"))
-    yield from harm_lines(expiring)
+                doubts.append(Harm(server, f"{path} {warning}: put a renewed file into the host's directory"))
+        if server in plan.switches:
+            doubts += (Harm(server, doubt) for doubt in stores.doubts(setup))
+        else:
+            advice = "If you have replaced it by hand, restart the broker with `yakt roll`"
+            newer = plan.facts.found[server].newer_own_files
+            doubts += (Harm(server, f"{path} is newer than the broker's process. {advice}") for path in newer)
+    yield from harm_lines(doubts)
 
 
 def warnings(plan: Plan) -> Iterator[str]:

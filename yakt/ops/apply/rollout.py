@@ -63,15 +63,18 @@ class Rollout:
         return plan if facts.quorum is None else self._with_stored_settings(plan)
 
     def _recall_settings(self, found: Mapping[Server, Found]) -> None:
-        """Let the ledger know the hosts' settings that a colleague has committed. A run without those asks nobody."""
-        unknown = {
-            Path(server.host, path.name): text
-            for server, wanted in self._goal.servers.items()
-            for path, text in (found[server].setup.files.items() if server in found else ())
-            if path in (server.role.settings, server.role.unit_file)
-            and text != wanted.files[path]
-            and not self.ledger.knows(text)
-        }
+        """Let the ledger know the hosts' settings that a colleague has committed. A run without those asks nobody.
+
+        The same repository may once have had the directory of another cluster, whose files must stay unknown.
+        """
+        unknown = {}
+        for server, wanted in self._goal.servers.items():
+            if server not in found or not found[server].names_cluster(server, self._goal.cluster_id):
+                continue
+            for path, text in found[server].setup.files.items():
+                is_in_git = path in (server.role.settings, server.role.unit_file)
+                if is_in_git and text != wanted.files[path] and not self.ledger.knows(text):
+                    unknown[Path(server.host, path.name)] = text
         if unknown:
             self.ledger = self.ledger.with_texts(self._committed_texts(unknown))
 

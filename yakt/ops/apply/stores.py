@@ -1,5 +1,6 @@
 """Checks the user's own key stores, trust stores and keytabs as the server will read them. No text has a secret."""
 
+import base64
 import ssl
 import time
 from collections.abc import Iterator, Mapping
@@ -8,24 +9,27 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 
 from yakt.metadata.certificates import NOTICE_MAX_S
-from yakt.net.certificates import expiry_of
+from yakt.net.certificates import covers, expiry_of
 from yakt.net.chain import format_time
+from yakt.ops import certs
 from yakt.ops.apply.goal import Setup
 from yakt.ops.command_config import jks
 from yakt.ops.directory import broker_files, pem
 
 _KEYTAB_MAGICS = (b"\x05\x01", b"\x05\x02")
 _DER_SEQUENCE = b"\x30"
+_PKCS12_VERSION = b"\x02\x01\x03"
+"""A PKCS12 store starts with the integer 3, after the length of its sequence."""
+_PBES2 = bytes.fromhex("06092a864886f70d01050d")
+"""The object identifier with which an encrypted key from a recent OpenSSL starts."""
+_WITHOUT_KEY = "has no private key: export the key together with its certificate"
 
 
 def problems(setup: Setup) -> dict[Path, str]:
     """Why the server could not use each of its own files. A node's release checks its other files on the host."""
     found = {}
     for path in setup.own_paths:
-        data = _bytes(setup.files[path])
-        if not data.strip():
-            found[path] = "is empty: copy it again"
-        elif path.suffix == ".keytab" and not data.startswith(_KEYTAB_MAGICS):
+        if path.suffix == ".keytab" and not _bytes(setup.files[path]).startswith(_KEYTAB_MAGICS):
             found[path] = "is no keytab: copy it again, as a binary file"
 
     for listener, store, path in used_stores(setup.properties):
@@ -44,6 +48,33 @@ def used_stores(properties: Mapping[str, str]) -> Iterator[tuple[str, str, Path]
             for store in ("ssl.keystore", "ssl.truststore"):
                 if location := broker_files.of_listener(properties, listener, f"{store}.location"):
                     yield listener, store, Path(location)
+
+
+def doubts(setup: Setup) -> Iterator[str]:
+    """What may be wrong with a broker's own PEM key stores, although some Java or some client could accept it."""
+    advertised = broker_files.advertised_listeners(setup.properties)
+    hosts = dict(
+        zip(broker_files.listener_names({"listeners": advertised}), broker_files.hosts_in(advertised), strict=True)
+    )
+    for listener, store, path in used_stores(setup.properties):
+        text = setup.files[path] if store == "ssl.keystore" and path in setup.own_paths else ""
+        if not pem.certificates(text):
+            continue
+        description = certs.describe(text)
+        host = hosts.get(listener)
+        if host and description and description.hosts and not any(covers(name, host) for name in description.hosts):
+            yield f"{path} is not for {host}, which the listener {listener} advertises, so clients will reject it"
+        if any(_is_encrypted_with_pbes2(key) for key in pem.keys(text)):
+            yield (
+                f"{path} has a key that is encrypted with PBES2, which Kafka cannot read on Java 17: encrypt it with "
+                "`openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES`"
+            )
+
+
+def _is_encrypted_with_pbes2(key: str) -> bool:
+    with suppress(ValueError, IndexError):
+        return _PBES2 in base64.b64decode(key.split("-----")[2])[:20]
+    return False
 
 
 def expiry_warning(text: str, now: float) -> str | None:
@@ -67,6 +98,10 @@ def _store_problem(text: str, store: str, settings: Mapping[str, str], prefix: s
     data = _bytes(text)
     is_binary = data.startswith((*jks.MAGICS, _DER_SEQUENCE)) and b"-----BEGIN" not in data
 
+    if not data.strip():
+        return "is empty: copy it again"
+    if is_binary and not data.startswith(jks.MAGICS) and _PKCS12_VERSION not in data[2:9]:
+        return "is a certificate or a key in DER: convert it to PEM, as with `openssl x509 -inform DER -in FILE`"
     if kind == "PEM":
         if is_binary:
             actual = "JKS" if data.startswith(jks.MAGICS) else "PKCS12"
@@ -82,7 +117,10 @@ def _store_problem(text: str, store: str, settings: Mapping[str, str], prefix: s
         return f"is no store of the type {kind}: copy it again, or for a PEM file set {prefix}{store}.type=PEM"
     if store == "ssl.keystore" and not password:
         return f"needs a password: set {prefix}{store}.password"
-    return _binary_problem(data, "" if "${" in password else password, f"{prefix}{store}.password")
+    known = {key: "" if "${" in value else value for key, value in settings.items()}
+    if data.startswith(jks.MAGICS):
+        return _jks_problem(data, store, known, prefix, is_key_password_known="${" not in settings["ssl.key.password"])
+    return _pkcs12_problem(data, store, known[f"{store}.password"], prefix)
 
 
 def _ca_problem(text: str) -> str | None:
@@ -91,7 +129,7 @@ def _ca_problem(text: str) -> str | None:
         return "has no certificate, or an incomplete one: copy the CA's certificate again"
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata="".join(certificates))
-    except ssl.SSLError:
+    except (ssl.SSLError, TypeError, ValueError):  # The last two are raised for text that is not ASCII.
         return "has a damaged certificate: copy the CA's certificate again"
     return None
 
@@ -123,20 +161,30 @@ def _key_problem(text: str, password: str, prefix: str) -> str | None:
     return f"has expired at {format_time(end)}: renew it" if end is not None and end <= time.time() else None
 
 
-def _binary_problem(data: bytes, password: str, setting: str) -> str | None:
-    """Only the extra `pkcs12` can try the password of a PKCS12 store. Without it, that store's length is checked."""
-    wrong_password = f"cannot be opened: check {setting}, or copy the file again"
-    if data.startswith(jks.MAGICS):
-        try:
-            jks.read_entries(data, password)
-        except jks.UnsupportedError:
-            return None
-        except jks.WrongPasswordError:
-            return wrong_password
-        except ValueError as exc:
-            return str(exc)
+def _jks_problem(
+    data: bytes, store: str, settings: Mapping[str, str], prefix: str, *, is_key_password_known: bool
+) -> str | None:
+    password = settings[f"{store}.password"]
+    key_password = settings["ssl.key.password"] or password
+    setting = f"{store}.password"
+    try:
+        keys = [entry.protected_key for entry in jks.read_entries(data, password) if entry.protected_key]
+        if store == "ssl.keystore" and not keys:
+            return _WITHOUT_KEY
+        if store == "ssl.keystore" and key_password and is_key_password_known:
+            setting = "ssl.key.password"
+            jks.decrypt_key(keys[0], key_password)
+    except jks.UnsupportedError:
         return None
+    except jks.WrongPasswordError:
+        return f"cannot be opened: check {prefix}{setting}, or copy the file again"
+    except ValueError as exc:
+        return str(exc)
+    return None
 
+
+def _pkcs12_problem(data: bytes, store: str, password: str, prefix: str) -> str | None:
+    """Only the extra `pkcs12` can open such a store. Without it, the store's length is checked."""
     if _is_cut_short(data):
         return "is truncated or damaged: copy it again, as a binary file"
     try:
@@ -145,13 +193,12 @@ def _binary_problem(data: bytes, password: str, setting: str) -> str | None:
     except ImportError:
         return None
     try:
-        if password:
-            pkcs12.load_pkcs12(data, password.encode())
+        lacks_key = bool(password) and pkcs12.load_pkcs12(data, password.encode()).key is None
     except UnsupportedAlgorithm:
         return None
     except ValueError:
-        return wrong_password
-    return None
+        return f"cannot be opened: check {prefix}{store}.password, or copy the file again"
+    return _WITHOUT_KEY if lacks_key and store == "ssl.keystore" else None
 
 
 def _is_cut_short(der: bytes) -> bool:

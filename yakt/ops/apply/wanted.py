@@ -8,7 +8,6 @@ import attrs
 
 from yakt.config.file import parse_config
 from yakt.errors import ConfigError
-from yakt.ops.apply import stores
 from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.apply.keys import key_problems
 from yakt.ops.apply.ports import StoppedError
@@ -38,11 +37,9 @@ def goal_of(directory: ClusterDirectory) -> Goal:
 
     servers = [Server(NODE, node.id, node.host) for node in layout.nodes]
     servers += [Server(BROKER, broker.id, broker.host) for broker in layout.brokers]
-    setups = {server: _wanted_setup(path, server, files) for server in servers}
     goal = Goal(
         cluster_id=layout.cluster_id,
-        servers=setups,
-        file_problems={server: stores.problems(setup) for server, setup in setups.items()},
+        servers={server: _wanted_setup(path, server, files) for server in servers},
         removed_ids=layout.removed_ids,
         departures=[server for server in _departures(files) if server not in servers],
         stage=ledger.stage_of(layout.rotation, files),

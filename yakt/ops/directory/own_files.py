@@ -57,3 +57,19 @@ def read_own_files(directory: Path, files: Files) -> Iterator[tuple[Path, str]]:
                     yield source, disk.read(file) or ""
             except OSError as exc:
                 raise refusal(f"{file} cannot be read: {exc.strerror}; correct that, or move it away") from None
+
+
+def uninstallable(directory: Path, role: Role, host: str, files: Files) -> Iterator[str]:
+    """A warning for each file that the settings name, and that is in the host's directory, but is no own file."""
+    settings = files.get(Path(host, role.settings.name), "")
+    named = named_paths(role, settings)
+    values = (Path(value) for value in merging.values(role.settings, settings).values() if isinstance(value, str))
+    below = (path for path in values if path.is_relative_to(role.config) and ".." not in path.parts)
+    for path in sorted({*named, *below} - {role.config}):
+        source = source_of(role, host, path)
+        is_usable = source in files and len(files[source]) <= BYTES_MAX
+        if (path not in named or not is_usable) and os.path.lexists(directory / source):
+            yield (
+                f"{source} is not installed as {path}, because it is no regular file of at most {BYTES_MAX >> 20} MiB, "
+                "or its path has a space or an unusual character. Correct that, or renew it on the host yourself"
+            )

@@ -6,6 +6,7 @@ as CN=admin or CN=broker1 for any machine that is called so.
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from itertools import product
 from pathlib import Path
 
 from yakt.net.principal_rules import mapped_name
@@ -98,9 +99,11 @@ def _mistaken_subject(properties: Mapping[str, str], listener: str) -> str | Non
     rules = [
         broker_files.of_listener(properties, name, "ssl.principal.mapping.rules") or "DEFAULT" for name in listeners
     ]
-    for subject in _SUBJECTS:
+    # A rule may cut off what a company's CA puts after the name.
+    for subject, rest in product(_SUBJECTS, ("", ",O=x", ",OU=x,O=x", ",OU=x,O=x,L=x,ST=x,C=x")):
         try:
-            name, own_name = (mapped_name(rule, subject) for rule in rules)
+            name = mapped_name(rules[0], subject + rest)
+            own_name = mapped_name(rules[1], subject)
         except ValueError:  # Kafka may understand a rule that we do not.
             return None
         if name and (name == own_name or f"User:{name}" in super_users):

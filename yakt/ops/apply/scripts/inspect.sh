@@ -30,6 +30,10 @@ inspect_broker() {
 
     fact kafka "$(kafka_version)"
     for file in $NEEDED_FILES; do [ -e "$file" ] || fact missing "$file"; done
+    if [ -n "$OWN_FILES" ] && [ "$process" = running ] && ! { has_stamp && [ -e "$STAMP.own" ]; }; then
+        # shellcheck disable=SC2044 # The names of own files have no line break.
+        for file in $(find -L $OWN_FILES -maxdepth 0 -newerct "$(start_time)" 2> /dev/null); do fact newer "$file"; done
+    fi
 
     # Java unpacks the libraries for zstd and Snappy into its temporary directory.
     case ,$(findmnt -no OPTIONS -T /tmp | tail -n 1), in
@@ -140,6 +144,6 @@ inspect_directory() {
 
 # Kafka stops at any directory whose name is not that of a partition.
 first_stray_directory() {
-    find "$1/" -regextype posix-extended -mindepth 1 -maxdepth 1 -xtype d ! -name '.*' ! -name remote-log-index-cache \
+    find "$1/" -regextype posix-extended -mindepth 1 -maxdepth 1 -xtype d ! -name remote-log-index-cache \
         ! -regex '.*-([0-9]+|delete|future|stray)' -printf '%f' -quit | tr -c '[:print:]' '?'
 }

@@ -57,11 +57,11 @@ copy_beside() {
     sync "$1.new"
 }
 
-# Replaced settings stay as NAME~, because --overwrite may have discarded an edit. Old keys do not stay.
+# Replaced settings stay as NAME~, because --overwrite may have discarded an edit. Old keys and passwords do not stay.
 move_into_place() {
     for path in "$@"; do
         case $path in
-            *.toml | *.properties | *.service | *.conf) [ ! -e "$path" ] || ln -f "$path" "$path~" ;;
+            "$SETTINGS" | "$UNIT_FILE") [ ! -e "$path" ] || ln -f "$path" "$path~" ;;
         esac
         mv "$path.new" "$path"
         sync "${path%/*}"
