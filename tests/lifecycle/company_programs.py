@@ -3,6 +3,7 @@
 import json
 import re
 from contextlib import contextmanager
+from pathlib import Path
 
 from tests.kafka.lab import registry
 from tests.lifecycle import application, logins
@@ -10,6 +11,7 @@ from tests.lifecycle.cluster import WAIT_S
 from tests.lifecycle.logins import PAGE
 from tests.support import manual
 from tests.support.polling import eventually
+from yakt.lab.dev.releases import java_major
 
 _QUICK_START = "plugin.discovery=service_load\noffset.storage.partitions=1\nstatus.storage.partitions=1\n"
 _CONVERTERS = "".join(
@@ -118,8 +120,16 @@ def run_registry(cluster):
     login = host.run(f"grep -E '^(security|ssl)' {logins.directory_of('registry')}/client.properties").split()
     options = [f"-Dapicurio.kafka.common.{line}" for line in login]
     options += ["-Dapicurio.storage.kind=kafkasql", "-Dapicurio.kafkasql.bootstrap.servers=b1:9092"]
-    java = f"{registry.find_java()} -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
+    java = f"{_java_for_registry()} -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
 
     with _running(host, "registry", f"{java} {' '.join(options)} -jar {registry.find_registry()}"):
         url = "localhost:8080/apis/ccompat/v7/subjects/orders-value/versions"
         assert "id" in json.loads(_send(host, "POST", url, {"schema": '"string"'}))
+
+
+def _java_for_registry():
+    """The hosts see only /usr and the checkout, so a Java below /usr comes before one on the PATH."""
+    installed = map(str, Path("/usr/lib/jvm").glob("*/bin/java"))
+    return (
+        next((java for java in installed if (java_major(java) or 0) >= registry.JAVA_MIN), None) or registry.find_java()
+    )

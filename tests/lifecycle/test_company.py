@@ -19,6 +19,7 @@ from yakt.ops.directory.broker_files import properties_in
 pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.before_release]
 QUICK_ROLL = "-- --canary 0"
 LISTENERS = "A listener for applications"
+DENIED = "TOPIC_AUTHORIZATION_FAILED"
 ARCHIVE = "/mnt/archive"
 
 
@@ -134,8 +135,9 @@ def enable_tiered_storage(cluster):
     apply_as_in(cluster, script)
 
     # From here on, the first records can only be read from the archive.
-    cluster.ask(f"config set topic/{application.TOPIC} local.retention.ms=1 segment.ms=120000 file.delete.delay.ms=0")
     first_segments = f"b?/var/lib/kafka/data/*/{application.TOPIC}-?/{0:020}.log"
+    assert list(cluster.hosts.directory.glob(first_segments))
+    cluster.ask(f"config set topic/{application.TOPIC} local.retention.ms=1 segment.ms=120000 file.delete.delay.ms=0")
     eventually(lambda: not list(cluster.hosts.directory.glob(first_segments)), within_s=WAIT_S, pause_s=2)
 
 
@@ -184,10 +186,11 @@ def take_access_away(cluster):
 
     operator.type(manual.scripts(PAGE, "Take access away")[0], after=as_alice)
     cluster.producers.remove("shop")
-    eventually(lambda: "TOPIC_AUTHORIZATION_FAILED" in str(cluster.results("shop")[-1:]))
+    # The refusal either fails a delivery, or ends the application at its next record.
+    eventually(lambda: DENIED in f"{cluster.results('shop')[-1]} {host.journal('shop')}", pause_s=2)
     host.sudo("systemctl stop shop")
     results = cluster.results("shop")
-    assert {result for result, _, _ in results} == {"OK", "TOPIC_AUTHORIZATION_FAILED"}
+    assert {result for result, _, _ in results} - {DENIED} == {"OK"}
     acknowledged = [value for result, _, value in results if result == "OK"]
     stored = Counter(logins.read(cluster, "alice", application.TOPIC))
     assert [value for value in acknowledged if stored[value] != 1] == []
