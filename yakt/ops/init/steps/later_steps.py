@@ -128,6 +128,8 @@ class Rollout:
     def _hand_edits(self) -> Iterator[Step]:
         if self.change.hand_edits:
             text = "Your edits have kept these changes out. Make them first, unless your version has the same effect:"
+            if self.change.added_brokers or self.change.moves:
+                text = "Do this before a new or moved broker starts, unless your own edits have the same effect:"
             yield Step(text, items=list(map(printable, self.change.hand_edits)))
 
     def _for_servers(self) -> Iterator[Step]:
