@@ -197,7 +197,7 @@ def take_access_away(cluster):
     print(f"All {len(acknowledged)} acknowledged records of shop were read back.")
 
     logins.remove(cluster, "alice")
-    assert "AUTHORIZATION" in cluster.admin.run(f"{as_alice}\nyakt acl list", check=False)
+    assert "FORBIDDEN" in cluster.admin.run(f"{as_alice}\nyakt acl list", check=False)
 
 
 STAGES = (
