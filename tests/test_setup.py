@@ -1,5 +1,6 @@
 """tools/_setup.py: the scripts create .venv when it is missing or out of date, and report errors in one line."""
 
+import faulthandler
 import os
 import re
 import shutil
@@ -145,6 +146,7 @@ def test_a_fresh_clone_of_this_checkout_and_its_wheel(tmp_path: Path, monkeypatc
         pytest.skip("pip cannot reach a package index")
     if shutil.which("git") is None or not (ROOT / ".git").exists():
         pytest.skip("git is not installed, or this checkout is not a repository")
+    faulthandler.cancel_dump_traceback_later()  # This test is long, and each of its commands has a limit.
     clone = tmp_path / "yakt"
     subprocess.run(["git", "clone", "--quiet", str(ROOT), str(clone)], check=True)
     for name in ("cattrs", "outcome", "flit_core"):
