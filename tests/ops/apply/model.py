@@ -179,7 +179,7 @@ class World:
             roller=run,
             progress=run,
             store=run.store,
-            committed_texts=lambda _: [],
+            committed_settings=lambda *_: [],
             ledger=directory.ledger,
         )
         self.actions = []

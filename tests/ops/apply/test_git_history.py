@@ -9,7 +9,7 @@ import pytest
 
 from tests.ops.apply.mocks import append, dry_run, install, refused
 from tests.support.init_directories import init
-from yakt.ops.apply import command
+from yakt.ops.apply import git_history
 from yakt.ops.apply.git_history import committed_texts
 
 pytestmark = pytest.mark.external
@@ -61,7 +61,7 @@ def test_an_edit_that_was_applied_but_never_committed_stays_unknown(hosts, colle
 
 
 def test_a_run_without_unknown_files_does_not_ask_git(colleague, monkeypatch):
-    monkeypatch.setattr(command, "committed_texts", lambda *_: pytest.fail("git was asked"))
+    monkeypatch.setattr(git_history, "committed_texts", lambda *_: pytest.fail("git was asked"))
     dry_run(status=0)
     append("num.io.threads=9")
     dry_run()

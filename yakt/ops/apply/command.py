@@ -19,7 +19,7 @@ from yakt.metadata.printable import printable
 from yakt.net import open_files
 from yakt.ops.apply import access, directory_warnings, lost_records, report
 from yakt.ops.apply.cluster import LineCluster
-from yakt.ops.apply.git_history import committed_texts
+from yakt.ops.apply.git_history import committed_settings
 from yakt.ops.apply.goal import Goal
 from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.plan import Plan
@@ -172,7 +172,7 @@ class _Run:
             roller=self._roller,
             progress=self._progress,
             store=partial(ledger.store, directory.layout.directory),
-            committed_texts=partial(committed_texts, directory.layout.directory),
+            committed_settings=partial(committed_settings, directory.layout.directory, goal),
             ledger=directory.ledger,
         )
 

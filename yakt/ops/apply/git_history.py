@@ -10,7 +10,27 @@ import subprocess
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
+from yakt.ops.apply.facts import Found
+from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.directory.ledger import Ledger
+
 GIT_S = 60.0
+
+
+def committed_settings(directory: Path, goal: Goal, found: Mapping[Server, Found], ledger: Ledger) -> list[str]:
+    """The hosts' settings that the ledger lacks, but a commit has. A run without unknown files does not start git.
+
+    The same repository may once have had the directory of another cluster, whose files must stay unknown.
+    """
+    unknown = {}
+    for server, wanted in goal.servers.items():
+        if server not in found or not found[server].names_cluster(server, goal.cluster_id):
+            continue
+        for path, text in found[server].setup.files.items():
+            is_in_git = path in (server.role.settings, server.role.unit_file)
+            if is_in_git and text != wanted.files[path] and not ledger.knows(text):
+                unknown[Path(server.host, path.name)] = text
+    return committed_texts(directory, unknown) if unknown else []
 
 
 def committed_texts(directory: Path, texts: Mapping[Path, str]) -> list[str]:

@@ -12,7 +12,6 @@ Only systemd or the quorum can call a server down. That this machine cannot reac
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
 
 import attrs
 from msgspec.structs import replace
@@ -39,7 +38,8 @@ class Rollout:
     _roller: Roller
     _progress: Progress
     _store: Callable[[Ledger], None]
-    _committed_texts: Callable[[Mapping[Path, str]], Sequence[str]]
+    _committed_settings: Callable[[Mapping[Server, Found], Ledger], Sequence[str]]
+    """The hosts' settings that the ledger lacks, but that a colleague has committed."""
     ledger: Ledger
     has_changed_servers: bool = False
     _prepared: dict[Server, Switch] = attrs.Factory(dict)
@@ -50,7 +50,7 @@ class Rollout:
         departures = [server for server in self._goal.departures if str(server) not in self.ledger.retired]
         servers = [server for server in (*self._goal.servers, *departures) if server.host not in self._goal.skip]
         found, unreachable = self._hosts.inspect(servers)
-        self._recall_settings(found)
+        self.ledger = self.ledger.with_texts(self._committed_settings(found, self.ledger))
         facts = Facts(found=found, unreachable=unreachable, why_no_quorum="no node that may be asked is running")
 
         if running := [server for server in found if server.role == NODE and found[server].is_running]:
@@ -61,22 +61,6 @@ class Rollout:
                 facts = attrs.evolve(facts, why_no_quorum=str(exc), closed_ports=self._cluster.closed_ports(running))
         plan = make_plan(self._goal, facts, self.ledger)
         return plan if facts.quorum is None else self._with_stored_settings(plan)
-
-    def _recall_settings(self, found: Mapping[Server, Found]) -> None:
-        """Let the ledger know the hosts' settings that a colleague has committed. A run without those asks nobody.
-
-        The same repository may once have had the directory of another cluster, whose files must stay unknown.
-        """
-        unknown = {}
-        for server, wanted in self._goal.servers.items():
-            if server not in found or not found[server].names_cluster(server, self._goal.cluster_id):
-                continue
-            for path, text in found[server].setup.files.items():
-                is_in_git = path in (server.role.settings, server.role.unit_file)
-                if is_in_git and text != wanted.files[path] and not self.ledger.knows(text):
-                    unknown[Path(server.host, path.name)] = text
-        if unknown:
-            self.ledger = self.ledger.with_texts(self._committed_texts(unknown))
 
     def _with_stored_settings(self, plan: Plan) -> Plan:
         """Add what decides whether the new files do harm. Whatever this login may not read stays unknown."""

@@ -67,7 +67,9 @@ def typed_nodes(lists: Lists) -> list[Server]:
     if not unrecorded:
         return []
     configs = node_configs(lists.disk).values()
-    known_ids = {server.id for config in configs for server in (config.node, *config.cluster.voters)}
+    known_ids = {config.node.id for config in configs} | {
+        voter.id for config in configs for voter in config.cluster.voters
+    }
     return [node for node in unrecorded if node in lists.layout.nodes and node.id not in known_ids]
 
 
