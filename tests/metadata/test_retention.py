@@ -6,8 +6,8 @@ import re
 
 import pytest
 
+from tests.lab.broker.cleaned_scene import CleanedScene
 from tests.lab.broker.records import NOW_MS
-from tests.lab.broker.test_compaction import CleanedScene
 from yakt.image.image import MetadataImage
 from yakt.lab.broker.replicas import Replicas
 from yakt.metadata import broker_keys, retention
