@@ -123,6 +123,7 @@ def forget_login_of_tiered_storage(cluster):
     assert "broker 11 was back after its restart, but has not kept running" in cluster.operator.apply(status=5)
     changed = [host for host in BROKERS if "remote.log" in cluster.hosts[host].sudo("cat /etc/kafka/server.properties")]
     assert changed == ["b1"]
+    cluster.operator.follow_manual("kafka.md", "If tiered storage stops a broker")
 
 
 def enable_tiered_storage(cluster):
