@@ -9,6 +9,7 @@ import sys
 import pytest
 
 from tests.install.packages import BROKEN, INSTALLER, ROOT, write_python
+from yakt.install import __main__ as installer
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -122,3 +123,28 @@ def test_a_clone_uses_another_python_if_its_own_lacks_venv(pythons, monkeypatch)
 def test_an_old_python_can_read_the_programs_that_look_for_a_newer_one():
     for path in (INSTALLER, "tools/_setup.py"):
         ast.parse((ROOT / path).read_text(), feature_version=(3, 7))
+
+
+def test_a_network_that_fails_once_costs_no_pin(monkeypatch):
+    attempts = []
+
+    def pip(_command, constraints, _show):
+        attempts.append(constraints)
+        return (0, "") if attempts[1:] else (1, "Retrying (Retry(total=0\nNo matching distribution found for direct")
+
+    monkeypatch.setattr(installer, "_run_pip", pip)
+    assert installer.run_pinned([], {"direct": [installer.Pin("direct==1.0")]}, print) == []
+    assert attempts == [["direct==1.0"]] * 2
+
+
+def test_a_companys_own_constraints_stay_in_force(tmp_path, monkeypatch):
+    (tmp_path / "pip.conf").write_text("[global]\nconstraint =\n  /a.txt\n  /b.txt\n[download]\nconstraint = /c.txt\n")
+    monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
+    found = [installer._configured([sys.executable, word], "PIP_CONSTRAINT").split() for word in ("wheel", "download")]
+    assert found == [["/a.txt", "/b.txt"], ["/c.txt"]]
+
+
+def test_no_venv_is_created_in_a_directory_with_other_files(tmp_path):
+    (tmp_path / ".gitignore").touch()
+    done = subprocess.run([sys.executable, ROOT / INSTALLER, "venv", tmp_path], capture_output=True, text=True)
+    assert ("has files, but is no venv" in done.stderr, len(list(tmp_path.iterdir()))) == (True, 1)

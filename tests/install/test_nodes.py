@@ -45,6 +45,7 @@ class Node:
             release=Release(*release) if release else None,
             replaced_packages=facts("replaced"),
             declined_packages=facts("declined"),
+            unfit_wheels=facts("unfit"),
             lacks=facts("lacks"),
         )
 
@@ -118,6 +119,7 @@ def test_the_newest_wheel_beside_that_fits_counts_and_no_other(node, index):
     for unneeded in ("cryptography", "backport", "torch"):
         write_wheel(node.dist, unneeded, "1.0")
     assert node.plan(wheel) == []
+    assert [name.split("-")[1] for name in node.inspect(wheel).unfit_wheels] == ["3.0", "4.0"]
 
     # The wheel of `direct`, which alone requires this package, is not there.
     fixes = [write_wheel(node.dist, "indirect", version) for version in ("1.9", "1.10")]
@@ -131,6 +133,7 @@ def test_the_newest_wheel_beside_that_fits_counts_and_no_other(node, index):
     write_wheel(node.dist, "indirect", "1.0")
     assert node.apply(wheel) == ["indirect 1.0 instead of 1.10 (an older version)"]
     assert node.venv.readlink() == first
+    assert re.findall("fact lowered (.*)", node.output) == ["indirect 1.0 instead of 1.10"]
 
 
 @rarer

@@ -44,6 +44,10 @@ _BLAMES = (
 )
 """How pip names the package at which it has failed, the most reliable first."""
 _INDEX_IS_DOWN = "Retrying (Retry(total=0"
+_ROUNDS_WITHOUT_INDEX_MAX = 2
+"""Such a round is slow, and every pin looks missing. But the index may be only one of several."""
+UNFIT = "unfit "
+"""The start of a line of `compare` about a wheel that is newer, but not for this machine."""
 
 
 class InstallError(Exception):
@@ -100,6 +104,7 @@ def run_pinned(command: "Sequence[str]", pins: "dict[str, list[Pin]]", show: "Ca
     """
     warnings: list[str] = []
     rounds = 0
+    has_retried = False
     while True:
         status, output = _run_pip(command, [own[0].constraint for own in pins.values()], show)
         if status == 0:
@@ -108,9 +113,15 @@ def run_pinned(command: "Sequence[str]", pins: "dict[str, list[Pin]]", show: "Ca
         if was_killed or not pins:
             raise InstallError(output)
 
+        # A network that is back in the next attempt must not cost a pin.
+        is_index_down = _INDEX_IS_DOWN in output
+        if is_index_down and not has_retried:
+            has_retried = True
+            continue
+
         rounds += 1
         blamed = _blamed(output, pins)
-        if blamed and rounds <= _BLAMED_ROUNDS_MAX and _INDEX_IS_DOWN not in output:
+        if blamed and rounds <= (_ROUNDS_WITHOUT_INDEX_MAX if is_index_down else _BLAMED_ROUNDS_MAX):
             warnings += [_why_given_up(pins[name][0]) for name in blamed]
             remaining = {name: own[1:] if name in blamed else own for name, own in pins.items()}
         elif any(not pin.wheel for own in pins.values() for pin in own):
@@ -133,7 +144,8 @@ def _run_pip(command: "Sequence[str]", constraints: "list[str]", show: "Callable
         builds_checkout = any(Path(word.partition("[")[0], CONSTRAINTS).is_file() for word in command)
         if constraints and builds_checkout:
             for variable in ("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT"):
-                environment[variable] = f"{environment.get(variable, '')} {Path(file.name).as_uri()}".strip()
+                own = environment.get(variable) or _configured(command, variable)
+                environment[variable] = f"{own} {Path(file.name).as_uri()}".strip()
 
         lines = []
         with subprocess.Popen(
@@ -148,6 +160,16 @@ def _run_pip(command: "Sequence[str]", constraints: "list[str]", show: "Callable
                 lines.append(line)
                 show(line)
     return pip.returncode, "".join(lines)
+
+
+def _configured(command: "Sequence[str]", variable: str) -> str:
+    """The value in pip's files that this variable would hide, such as a company's own constraints."""
+    option = variable[len("PIP_") :].lower().replace("_", "-")
+    listing = [command[0], "-P", "-m", "pip", "config", "list"]
+    listed = subprocess.run(listing, capture_output=True, text=True, errors="replace", check=False).stdout
+    values = dict(re.findall(rf"(?m)^(\w+)\.{option}='(.*)'$", listed))
+    section = next((word for word in command if word in values), "global")
+    return str(values.get(section, "")).replace("\\n", " ")
 
 
 def _blamed(output: str, pins: "dict[str, list[Pin]]") -> "list[str]":
@@ -204,9 +226,12 @@ def _offers_in(directory: Path) -> "Iterator[Offer]":
 
 
 def differences(offers: "Iterable[Offer]") -> "Iterator[str]":
-    """Which packages of this venv would be replaced by offered wheels, in words."""
+    """Which packages of this venv would be replaced by offered wheels, and which newer wheels do not fit it."""
+    offers = list(offers)
     installed, ranges = _installed_packages()
-    for name, wheels in sorted(fitting_wheels(offers).items()):
+    fitting = fitting_wheels(offers)
+    yield from (UNFIT + wheel for wheel in _newer_unfit_wheels(offers, fitting, installed))
+    for name, wheels in sorted(fitting.items()):
         if name not in installed or name not in ranges:
             continue
         allowed = [version for version, _ in wheels if all(one.contains(version, True) for one in ranges[name])]
@@ -214,6 +239,21 @@ def differences(offers: "Iterable[Offer]") -> "Iterator[str]":
         if allowed and allowed[0] != present:
             remark = " (an older version)" if allowed[0] < present else ""
             yield f"{name} {allowed[0]} instead of {present}{remark}"
+
+
+def _newer_unfit_wheels(
+    offers: "Iterable[Offer]", fitting: "dict[str, list[tuple[Any, str]]]", installed: "dict[str, str]"
+) -> "Iterator[str]":
+    """A fix that was downloaded on a laptop is for that laptop, unless the package is pure Python."""
+    for offer in offers:
+        try:
+            name, version, _, _ = _packaging("utils").parse_wheel_filename(offer.wheel)
+        except ValueError:
+            continue
+        if name in installed and name != "yakt":
+            usable = [_packaging("version").Version(installed[name]), *(one for one, _ in fitting.get(name, ()))]
+            if version > max(usable):
+                yield offer.wheel
 
 
 def _installed_packages() -> "tuple[dict[str, str], dict[str, list[Any]]]":
@@ -264,6 +304,9 @@ def _enter_venv(venv: Path) -> None:
     if Path(sys.prefix).resolve() == venv.resolve() and sys.version_info[:2] >= OLDEST:
         return
     python = str(venv / "bin" / "python")
+    has_other_files = venv.exists() and any(venv.iterdir()) and not (venv / "pyvenv.cfg").exists()
+    if has_other_files:
+        raise InstallError(f"{venv} has files, but is no venv: name a new directory")
     if not can_import(python, "pip, tomllib"):
         _create_venv(venv)
     if not (venv / "pyvenv.cfg").exists() or not can_import(python, "pip, tomllib"):

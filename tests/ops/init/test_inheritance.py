@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from yakt.ops.directory.broker_files import properties_in
-from yakt.ops.directory.layout import plan_cluster
+from yakt.ops.directory.layout import Server, plan_cluster
 from yakt.ops.directory.templates import server_properties
-from yakt.ops.init.settings.inheritance import OtherBroker, inherit
+from yakt.ops.init.settings.inheritance import OtherBroker, _renamed_file, inherit
 from yakt.storage.properties import parse
 
 
@@ -157,3 +157,8 @@ def test_a_password_is_inherited_only_with_a_key_store_of_the_users(first, secon
     gained, report = new_broker(edit(first), edit(second))
     assert sorted(gained) == [f"x.ssl.keystore.{name}" for name in inherited]
     assert sorted([*gained, *report.unsettled]) == ["x.ssl.keystore.location", "x.ssl.keystore.password"]
+
+
+def test_a_host_called_kafka_does_not_rename_the_directory_of_a_store():
+    old, new = Server(11, "kafka", ""), Server(12, "kafka2", "")
+    assert _renamed_file("/etc/kafka/kafka-apps.pem", old, new) == "/etc/kafka/kafka2-apps.pem"

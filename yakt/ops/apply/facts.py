@@ -65,6 +65,8 @@ class Found:
     """What the wheels beside YAKt's would change in a node's venv, such as "h11 0.16.0 instead of 0.14.0"."""
     declined_packages: Sequence[str] = ()
     """Such changes that pip has already failed to make with the same wheels."""
+    unfit_wheels: Sequence[str] = ()
+    """The wheels beside YAKt's that are newer than the node's packages, but are for another Python or platform."""
     kafka_version: str = ""
     """That of the jars in /opt/kafka, such as 4.1.1; empty if it is unknown."""
     missing_files: Sequence[str] = ()

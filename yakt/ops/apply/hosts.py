@@ -170,6 +170,7 @@ class SshHosts:
             release=Release(release[0], release[-1]) if release else None,
             replaced_packages=facts["replaced"],
             declined_packages=facts["declined"],
+            unfit_wheels=facts["unfit"],
             kafka_version="".join(facts["kafka"][:1]),
             missing_files=facts["missing"],
             newer_own_files=facts["newer"],
@@ -186,15 +187,20 @@ class SshHosts:
 
     def _stage_release(self, node: Server, wheels: Wheels) -> None:
         variables = wheels.script_variables()
-        if _facts(self._run(node, variables, wheels.choose_command()))["venv"]:
-            return
-        for path in (wheels.main, *wheels.dependencies):
-            with path.open("rb") as file:
-                while piece := file.read(_UPLOAD_BYTES):
-                    self._run(node, script_input.stage_file(f"wheels/{path.name}", "root", piece))
-        output = self._run(node, variables, wheels.build_command())
+        output = self._run(node, variables, wheels.choose_command())
+        if not _facts(output)["venv"]:
+            for path in (wheels.main, *wheels.dependencies):
+                with path.open("rb") as file:
+                    while piece := file.read(_UPLOAD_BYTES):
+                        self._run(node, script_input.stage_file(f"wheels/{path.name}", "root", piece))
+            output = self._run(node, variables, wheels.build_command())
+
+        facts = _facts(output)
         warnings = [line.removeprefix(WARNING) for line in output.splitlines() if line.startswith(WARNING)]
-        for warning in (*warnings, *map(releases.describe_declined, _facts(output)["declined"])):
+        warnings += map(releases.describe_declined, facts["declined"])
+        if facts["lowered"]:
+            warnings.append(releases.describe_lowered(facts["lowered"]))
+        for warning in warnings:
             complain(printable(f"{WARNING}{node}: {warning}"))
 
     def _switch_command(self, server: Server, function: str) -> str:

@@ -1,7 +1,7 @@
 """Whether a node needs another venv, and how its release changes, in words. Pure."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from yakt.ops.apply.facts import Found
 from yakt.ops.apply.goal import Release
@@ -27,9 +27,24 @@ def describe_changes(wanted: Release, found: Found) -> Iterator[str]:
 
 def describe_declined(change: str) -> str:
     """The warning about a wheel that pip could not install."""
+    if "could not be compared" in change:
+        return "its packages could not be compared with the wheels beside YAKt's, so it may lack their versions"
     return (
         f"pip could not install {change}: put the wheels of all that it requires beside YAKt's too, or take its "
         "wheel away"
+    )
+
+
+def describe_unfit(wheel: str) -> str:
+    """The warning about a newer wheel that changes nothing on a node."""
+    return f"{wheel} is for another Python or platform, so the node keeps its older version: download one for the node"
+
+
+def describe_lowered(changes: Sequence[str]) -> str:
+    """The warning about the packages that a node's next venv has in a lower version."""
+    return (
+        f"it gets older versions than it has: {', '.join(changes)}. If a newer one has a fix that you need, put its "
+        "wheel beside YAKt's, and repeat the command"
     )
 
 

@@ -103,6 +103,11 @@ def warnings(plan: Plan) -> Iterator[str]:
                 "delete the host's directory"
             )
 
+    unfit = (
+        Harm(node, releases.describe_unfit(wheel)) for node in plan.nodes for wheel in facts.found[node].unfit_wheels
+    )
+    yield from harm_lines(unfit)
+
     for broker_id in plan.unlisted_broker_ids:
         yield f"broker {broker_id} is registered, but is not in the directory, so it keeps its files and its CAs"
 

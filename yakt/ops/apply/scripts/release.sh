@@ -27,7 +27,12 @@ inspect_node() {
     fi
 
     if has_declined_offers "$SOFTWARE"; then kind=declined; else kind=replaced; fi
-    for difference in $(differences_in "$SOFTWARE"); do fact $kind "$difference"; done
+    for line in $(comparison_in "$SOFTWARE"); do
+        case $line in
+            'unfit '*) fact unfit "${line#* }" ;;
+            *) fact $kind "$line" ;;
+        esac
+    done
 }
 
 # The system's python3 can be older than one beside it. Debian and Ubuntu ship ensurepip in a separate package.
@@ -41,8 +46,13 @@ find_python() {
     return 1
 }
 
-# Which packages of the venv $1 the offered wheels would replace. No Python starts if it has all their versions.
+# Which packages of the venv $1 the offered wheels would replace.
 differences_in() {
+    comparison_in "$1" | sed '/^unfit /d'
+}
+
+# That, and which newer wheels do not fit. No Python starts if the venv has the versions of all offered wheels.
+comparison_in() {
     [ -n "${OFFERS-}" ] || return 0
     installed=$(find "$1/lib/" -maxdepth 3 -name '*.dist-info' -printf '%f\n')
     printf '%s\n' "$OFFERS" | sed -E 's/^([^-]*-[^-]*).*/\1.dist-info/' | grep -qvixF -e "$installed" || return 0
@@ -90,11 +100,26 @@ venvs_with() {
     done
 }
 
+# The running venv may have a dependency's fix whose wheel this run was not given, so each lower version is reported.
+stage_venv() {
+    ln -sfT "$1" "$STAGE/venv"
+    for old in $(packages_in "$SOFTWARE" | grep -Ev '^(yakt|pip|setuptools)-'); do
+        new=$(packages_in "$1" | grep -i "^${old%%-*}-" | head -n 1)
+        if [ -n "$new" ] && ! printf '%s\n' "${old#*-}" "${new#*-}" | sort -CV; then
+            fact lowered "${old%%-*} ${new#*-} instead of ${old#*-}"
+        fi
+    done
+}
+
+packages_in() {
+    find "$1/lib/" -maxdepth 3 -name '*.dist-info' -printf '%f\n' 2> /dev/null | sed 's/\.dist-info$//'
+}
+
 # Looks for a venv that has the release $1 and the offered wheels.
 choose_venv() {
     for venv in $(venvs_with "$1"); do
         if has_declined_offers "$venv" || [ -z "$(differences_in "$venv")" ]; then
-            ln -sfT "$venv" "$STAGE/venv"
+            stage_venv "$venv"
             fact venv
             return
         fi
@@ -123,7 +148,7 @@ build_venv() {
     fi
     record_declined_offers "$venv"
     rm -r "$STAGE/wheels"
-    ln -sfT "$venv" "$STAGE/venv"
+    stage_venv "$venv"
 }
 
 # A rollback must not depend on pip, even if the wheels of a later release's dependencies lie beside the earlier one.

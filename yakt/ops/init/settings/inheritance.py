@@ -20,6 +20,7 @@ from typing import NamedTuple
 from yakt.metadata import retention
 from yakt.net.listening import is_loopback
 from yakt.ops.directory import broker_files, merging
+from yakt.ops.directory.installation import BROKER
 from yakt.ops.directory.layout import Server
 
 _OF_ONE_BROKER = re.compile(
@@ -137,9 +138,10 @@ def _stores_for(
 
 
 def _renamed_file(path: str, old: Server, new: Server) -> str:
-    """The ending is left alone, because the 12 in `.p12` is no broker's id."""
+    """The ending is left alone, because the 12 in `.p12` is no broker's id. So is /etc/kafka, for a host `kafka`."""
+    start = f"{BROKER.config}/" if path.startswith(f"{BROKER.config}/") else ""
     ending = ".p12" if path.endswith(".p12") else ""
-    return _renamed(path.removesuffix(ending), old, new) + ending
+    return start + _renamed(path.removeprefix(start).removesuffix(ending), old, new) + ending
 
 
 def _listeners_for(broker: Server, other: OtherBroker) -> str:
