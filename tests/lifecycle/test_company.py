@@ -133,7 +133,7 @@ def enable_tiered_storage(cluster):
         file = cluster.admin.home / "cluster" / host / "node.toml"
         file.write_text(file.read_text().replace("[controller]\n", f"[controller]\n{key}"))
     [script] = manual.scripts("kafka.md", "Tiered storage")
-    apply_as_in(cluster, script)
+    assert "broker 11: watching its tiered storage for 135 s" in apply_as_in(cluster, script)
 
     # From here on, the first records can only be read from the archive.
     first_segments = f"b?/var/lib/kafka/data/*/{application.TOPIC}-?/{0:020}.log"

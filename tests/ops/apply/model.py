@@ -46,6 +46,7 @@ def _setup_of(role, items):
         id=int(lines["node.id"]) if lines else None,
         directories=lines.get("log.dirs", "").strip('"').split(),
         authorities=[Authority(name, float(name)) for name in trusted],
+        properties={"remote.log.storage.system.enable": "true"} if "tiered" in lines.get("some.edit", "") else {},
     )
 
 
@@ -320,6 +321,15 @@ class _Run:
             except NotYetError:
                 self.world.tick()
         raise StoppedError(f"{server}: {what}", server)
+
+    def watch(self, seconds, check):
+        assert seconds > 120
+        self.world.actions.append("watch")
+        check()
+        for server, unit in self.world.units.items():
+            if unit.loaded and "no login" in unit.loaded[server.role.settings]:
+                self.world.crash(server)
+        check()
 
     # --- hosts
 

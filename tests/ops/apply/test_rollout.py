@@ -418,3 +418,20 @@ def test_a_ca_from_the_same_second_as_its_successor_does_not_come_back(world, di
         world.crash(server)
     old.authorities = ("2.0",)  # This is another CA than 2, with the same date.
     assert "bring back a CA" in refused(world, old, overwrite=HOSTS)
+
+
+def test_a_second_mistake_in_tiered_storage_stops_no_second_broker(world, directory):
+    world.crash(world.at(11))
+    directory.edits[BROKER] = "tiered, with no login"
+    assert "broker 11: it has started, but has not kept running" in world.apply(directory)
+    assert world.actions == ["start 11", "watch"]
+
+    directory.edits[BROKER] = "tiered"
+    assert done(world, directory) == ["start 11", "watch", "restart 12", "restart 13"]
+
+
+def test_a_started_broker_is_not_watched_if_no_other_has_to_stop(world, directory):
+    directory.edits[BROKER] = "tiered"
+    done(world, directory)
+    world.crash(world.at(11))
+    assert done(world, directory) == ["start 11"]

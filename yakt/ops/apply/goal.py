@@ -48,6 +48,11 @@ class Setup:
     certificates: Mapping[str, bytes] = attrs.field(factory=dict, repr=False)
     """The first certificate in each of a broker's PEM files, in DER form, by the file's path."""
 
+    @property
+    def has_tiered_storage(self) -> bool:
+        """A value from a config provider is unknown here, so it counts."""
+        return self.properties.get("remote.log.storage.system.enable", "false").strip().lower() != "false"
+
 
 @attrs.frozen
 class Release:

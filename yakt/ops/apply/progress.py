@@ -44,3 +44,10 @@ class PrintedProgress:
                     said_at_s = waited_s
             time.sleep(pause_s)
             pause_s = min(1.5 * pause_s, PAUSE_MAX_S)
+
+    def watch(self, seconds: float, check: Callable[[], None]) -> None:
+        ends = time.monotonic() + seconds
+        while time.monotonic() < ends:
+            check()
+            time.sleep(PAUSE_MAX_S)
+        check()

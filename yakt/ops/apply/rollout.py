@@ -24,6 +24,7 @@ from yakt.ops.apply.ports import Cluster, Hosts, NotYetError, Progress, Roller, 
 from yakt.ops.apply.refusals import refusals
 from yakt.ops.directory.installation import NODE
 from yakt.ops.directory.ledger import Ledger
+from yakt.ops.roll.rounds import TIERED_WATCH_S
 
 _VOTERS_WITH_A_SPARE = 3
 
@@ -297,6 +298,28 @@ class Rollout:
         self._switch(plan, brokers)
         for broker in brokers:
             self._await_broker(broker, earlier.get(broker.id))
+        self._watch_tiered_storage(plan, brokers)
+
+    def _watch_tiered_storage(self, plan: Plan, started: Sequence[Server]) -> None:
+        """A broker with wrong settings for it serves for two minutes, in which a roll would restart the next."""
+        tiered = [broker for broker in started if self._goal.servers[broker].has_tiered_storage]
+        others = [broker for broker in plan.brokers if broker in plan.switches and broker not in started]
+        if not tiered or not any(plan.facts.found[broker].is_running for broker in others):
+            return
+        first = self._quorum()
+
+        def check() -> None:
+            quorum = self._quorum()
+            for broker in tiered:
+                if (
+                    not quorum.is_serving(broker.id)
+                    or quorum.brokers[broker.id].epoch != first.brokers[broker.id].epoch
+                ):
+                    raise StoppedError(f"{broker}: it has started, but has not kept running", broker)
+
+        for broker in tiered:
+            self._progress.say(f"{broker}: watching its tiered storage for {TIERED_WATCH_S:g} s")
+        self._progress.watch(TIERED_WATCH_S, check)
 
     def _require_fenced(self, broker: Server) -> None:
         if self._cluster.quorum().is_serving(broker.id):
