@@ -215,6 +215,12 @@ def test_a_store_that_neither_the_host_nor_the_directory_has_is_named(goal, host
     assert "which the host lacks: correct the path, or put the file as b2/apps.pem into the directory" in refused()
 
 
+def test_nobody_is_advised_to_copy_another_brokers_key(goal, hosts, nodes):
+    change(hosts, goal.brokers[1], missing_files=["/etc/kafka/broker11.pem"])
+    append("rlmm.config.ssl.keystore.location=/etc/kafka/broker11.pem", "b2/server.properties")
+    assert "so name /etc/kafka/broker12.pem instead" in refused()
+
+
 @pytest.mark.slow_variants
 @pytest.mark.parametrize(("name", "action"), [("company.pem", "reload"), ("tokens.key", "restart")])
 def test_a_node_reloads_only_the_own_files_that_it_can(hosts, nodes, company, name, action):

@@ -42,11 +42,18 @@ def _unusable_files(plan: Plan, server: Server, found: Found) -> Iterator[str]:
             yield f"{source} {problem}"
 
     for missing in found.missing_files:
-        is_installable = Path(missing).is_relative_to(server.role.config)
-        place = (
-            f"as {source_of(server.role, server.host, Path(missing))} into the directory" if is_installable else "there"
-        )
-        yield f"its {settings.name} names {missing}, which the host lacks: correct the path, or put the file {place}"
+        yield f"its {settings.name} names {missing}, which the host lacks: {_remedy(plan, server, Path(missing))}"
+
+
+def _remedy(plan: Plan, server: Server, missing: Path) -> str:
+    """Settings that were copied from another server name its key, which must stay on its host."""
+    role = server.role
+    for other in plan.goal.servers:
+        if other.role == role and other != server and missing == role.key(other.id):
+            return f"that is the key of {other}, so name {role.key(server.id)} instead"
+    if missing.is_relative_to(role.config):
+        return f"correct the path, or put the file as {source_of(role, server.host, missing)} into the directory"
+    return "correct the path, or put the file there"
 
 
 def _too_old_kafka(plan: Plan, server: Server, found: Found) -> Iterator[str]:
