@@ -201,8 +201,9 @@ def test_a_mistyped_retention_is_refused_and_old_records_survive(alone):
             eventually(lambda witness=witness: offsets(witness) == (100, 100))
         assert offsets("kept") == (0, 100)
 
-        # The warning tells the truth: without the value, the same records are deleted.
-        assert "from 30 days to 7 days" in alone.ask("CONFIG DELETE broker/ log.retention.ms").pairs["warning"]
+        # The nodes do not know the broker's file, and rightly warn: without the value, the same records are deleted.
+        warning = alone.ask("CONFIG DELETE broker/ log.retention.ms").pairs["warning"]
+        assert "becomes an unknown value instead of 30 days" in warning
         eventually(lambda: offsets("kept") == (100, 100))
     finally:
         consumer.close()
