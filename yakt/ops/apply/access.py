@@ -33,7 +33,7 @@ class _Need(NamedTuple):
     operation: str
     consequence: str
     settings: str
-    """Those that decide, for the remedy."""
+    """The properties that decide, which the remedy names."""
     accepted_by: str | None
     """None if the client can do without, so that a run only warns."""
 

@@ -34,7 +34,7 @@ def committed_settings(directory: Path, goal: Goal, found: Mapping[Server, Found
 
 
 def committed_texts(directory: Path, texts: Mapping[Path, str]) -> list[str]:
-    """Those texts that a commit has had at their path in the directory. Without git or a repository, there are none."""
+    """The texts that a commit has had at their path in the directory. Without git or a repository, there are none."""
     # Without --full-history, git skips a branch whose edits a merge has discarded, although a host may have them.
     listed = _git(directory, ["rev-list", "--objects", "--full-history", "--missing=allow-any", "HEAD"], texts)
     object_ids = {line.partition(" ")[0] for line in listed}
@@ -42,7 +42,7 @@ def committed_texts(directory: Path, texts: Mapping[Path, str]) -> list[str]:
 
 
 def unignored(directory: Path, paths: Collection[Path]) -> list[str]:
-    """Those of these files that git has, or that the next `git add` would give it."""
+    """The given files that git has, or that the next `git add` would give it."""
     return _git(directory, ["ls-files", "--cached", "--others", "--exclude-standard"], paths) if paths else []
 
 

@@ -40,7 +40,7 @@ class Setup:
     authorities: Sequence[Authority] = ()
     """The CAs in `ca.pem`. The first has signed the server's certificate."""
     own_paths: Sequence[Path] = ()
-    """Those of the files that are the user's own, such as another listener's key store."""
+    """The files that are the user's own, such as another listener's key store."""
     config: Config | None = attrs.field(default=None, repr=False)
     """A node's settings. None if this release cannot read them."""
     properties: Mapping[str, str] = attrs.field(factory=dict, repr=False)
