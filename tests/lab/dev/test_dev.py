@@ -104,7 +104,8 @@ def test_commands_at_a_terminal(command: list[str], tmp_path: Path) -> None:
         dev.sendline(f"start {second}")
         dev.expect(rf"node {second} starts")
         dev.sendline("config set topic/orders retention.ms=1209600000")
-        expect_all(dev, r"\r\nOK offset=\d+\r\n", r"offset \d+: [^\r\n]*retention.ms")
+        answer = r'\r\nOK offset=\d+ warning="retention.ms of orders becomes 14 days instead of an unknown value'
+        expect_all(dev, answer, r"offset \d+: [^\r\n]*retention.ms")
         dev.sendline("corrupt 2")
         dev.expect("run yakt dev without --data")
         dev.sendline("topic creat x")
