@@ -33,10 +33,14 @@ def _find(name: str, version: str, *classifier: str) -> Path:
     artifact = ":".join(["org.apache.kafka", name, version, "jar", *classifier])
     jar.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=jar.parent) as scratch:
-        done = subprocess.run(
-            ["mvn", "-B", "dependency:copy", f"-Dartifact={artifact}", f"-DoutputDirectory={scratch}"],
-            capture_output=True, text=True, check=False, timeout=FETCH_S, stdin=subprocess.DEVNULL,
-        )  # fmt: skip
-        if done.returncode != 0:
-            raise ConfigError([f"Maven could not download {artifact}: {done.stdout[-1000:]}"])
+        copy_from_maven(artifact, Path(scratch))
         return Path(scratch, jar.name).rename(jar)
+
+
+def copy_from_maven(artifact: str, directory: Path) -> None:
+    done = subprocess.run(
+        ["mvn", "-B", "dependency:copy", f"-Dartifact={artifact}", f"-DoutputDirectory={directory}"],
+        capture_output=True, text=True, check=False, timeout=FETCH_S, stdin=subprocess.DEVNULL,
+    )  # fmt: skip
+    if done.returncode != 0:
+        raise ConfigError([f"Maven could not download {artifact}: {done.stdout[-1000:]}"])

@@ -3,14 +3,14 @@
 import hashlib
 import os
 import shutil
-import subprocess
 import tarfile
 import tempfile
 from pathlib import Path
 
+from tests.kafka.lab.extra_jars import copy_from_maven
 from tests.support.archives import ONLY_DATA
 from yakt.errors import ConfigError
-from yakt.lab.dev.releases import FETCH_S, cache_directory, java_major
+from yakt.lab.dev.releases import cache_directory, java_major
 
 VERSION = "3.3.3"
 ARTIFACT = f"io.apicurio:apicurio-registry-app:{VERSION}:tar.gz:all"
@@ -42,12 +42,7 @@ def find_registry() -> Path:
 
 def _download(directory: Path) -> Path:
     """Returns the directory into which the archive was unpacked."""
-    done = subprocess.run(
-        ["mvn", "-B", "dependency:copy", f"-Dartifact={ARTIFACT}", f"-DoutputDirectory={directory}"],
-        capture_output=True, text=True, check=False, timeout=FETCH_S, stdin=subprocess.DEVNULL,
-    )  # fmt: skip
-    if done.returncode != 0:
-        raise ConfigError([f"Maven could not download {ARTIFACT}: {done.stdout[-1000:]}"])
+    copy_from_maven(ARTIFACT, directory)
     [path] = directory.glob("*.tar.gz")
     if (found := hashlib.sha256(path.read_bytes()).hexdigest()) != SHA256:
         raise ConfigError([f"{ARTIFACT} has the SHA-256 checksum {found}, but {SHA256} was expected"])
