@@ -1,0 +1,172 @@
+"""Writes the data directories of a quiet cluster of any age, for tests and benchmarks.
+
+While a broker is connected, the leader writes two NoOps a second, each in a batch of its own, and every node writes a
+snapshot each hour and then applies its retention. This module does the same with the real controller and the real
+store, on a clock of its own that ends at the present. A week takes some seconds.
+
+The topic `old` is created at the start, and its retention is changed once a day. `tests/kafka/real/test_aged.py`
+compares the result with the files of a running node and of Kafka's controller.
+"""
+
+import random
+import time
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from yakt.batch import LeaderChange, RecordBatch
+from yakt.config.settings import Config
+from yakt.controller.active import IDLE_S, ActiveController
+from yakt.errors import RefusedError
+from yakt.ids import OffsetAndEpoch, ReplicaKey
+from yakt.image import snapshot
+from yakt.image.image import MetadataImage
+from yakt.line.grammar import parse
+from yakt.metadata.codec import encode
+from yakt.metadata.records import NoOpRecord
+from yakt.server.settings import controller_settings, log_limits
+from yakt.storage.store import Store, open_store
+from yakt.wire.batch import seal, seal_control
+from yakt.wire.snapshot import SnapshotEncoder
+
+DAY_HOURS = 24
+WEEK_HOURS = 7 * DAY_HOURS
+BROKERS = (101, 102, 103)
+TOPIC_PARTITIONS = 100
+_HOUR_MS = 3_600_000
+_IDLE_MS = int(IDLE_S * 1000)
+_LATENESS_MS = (0, 1, 1, 2)
+"""How late the timer of a running leader fires."""
+_ELECTION_MS = 1500
+"""After a pause this long, the image's clock is behind, and each snapshot stores another reading of it."""
+_NO_OP = [encode(NoOpRecord())]
+
+
+def write_aged(configs: Sequence[Config], hours: float, *, partitions: int = 100, seed: int = 0) -> MetadataImage:
+    """Fill the empty data directories of these voters as if they had run for `hours`. Returns the final state.
+
+    The table `[log]` of the configurations decides on segments, snapshots and retention. A new epoch starts each day.
+    """
+    end_ms = int(time.time() * 1000)
+    cluster = _Cluster(configs, end_ms - int(hours * _HOUR_MS), seed)
+    cluster.elect()
+    cluster.create_metadata(partitions)
+
+    interval_ms = configs[0].log.snapshot_interval_ms
+    snapshot_at_ms = cluster.start_ms + interval_ms
+    day = 1
+    while cluster.now_ms < end_ms:
+        change_at_ms = cluster.start_ms + int((day - 0.5) * DAY_HOURS * _HOUR_MS)
+        cluster.idle_until(min(snapshot_at_ms, change_at_ms, end_ms))
+        if cluster.now_ms >= snapshot_at_ms:
+            cluster.write_snapshots()
+            snapshot_at_ms += interval_ms
+        if cluster.now_ms >= change_at_ms:
+            cluster.elect()
+            cluster.write(f"CONFIG SET topic/old retention.ms={(7 + day) * DAY_HOURS * _HOUR_MS} by=day-{day}")
+            cluster.report_hash()
+            day += 1
+    for store in cluster.stores:
+        store.close()
+    return cluster.image
+
+
+class _Cluster:
+    """A leader whose batches reach all stores at once."""
+
+    def __init__(self, configs: Sequence[Config], start_ms: int, seed: int) -> None:
+        self.start_ms = self.now_ms = start_ms
+        self.image = MetadataImage()
+        self._config = configs[0]
+        self._random = random.Random(seed)
+        self._lineage_id = self._new_uuid()
+        self._voters = {voter.id: str(voter.address) for voter in self._config.cluster.voters}
+        self.stores = [self._open(config) for config in configs]
+        self._keys = [ReplicaKey(c.node.id, s.directory_id) for c, s in zip(configs, self.stores, strict=True)]
+        for store in self.stores:
+            store.save_voters(list(self._voters))
+            store.save_lineage_id(self._lineage_id)
+            for key in self._keys:
+                if key.directory_id != store.directory_id:
+                    store.remember_voter(key)
+
+    def _new_uuid(self) -> bytes:
+        return b"\1" + self._random.randbytes(15)
+
+    def _open(self, config: Config) -> Store:
+        limits = replace(log_limits(config), tail_bytes=0)
+        node = config.node
+        return open_store(node.data, config.cluster.id, node.id, self._new_uuid, voters=self._voters, limits=limits)
+
+    def elect(self) -> None:
+        self.now_ms += _ELECTION_MS
+        epoch = self.image.epoch + 1
+        leader = self._keys[epoch % len(self._keys)]
+        for store in self.stores:
+            store.save_election(epoch, leader.id, leader)
+        self._mark = self._random.randrange(1, 2**31)
+        voters = tuple(self._voters)
+        opening = (LeaderChange(leader.id, voters, voters, lineage_id=self._lineage_id, mark=self._mark),)
+        self._append([RecordBatch(self.image.end_offset, epoch, 1, *seal_control(opening, self.now_ms), opening)])
+        self.image.skip(self.image.end_offset + 1, epoch)
+
+        settings, end_offset = controller_settings(self._config), self.image.end_offset
+        self._active = ActiveController(
+            self.image, settings, epoch, end_offset, 0.0, self.now_ms, self._new_uuid, self._random.random
+        )
+        self._commit()
+
+    def create_metadata(self, partitions: int) -> None:
+        for broker in BROKERS:
+            self.write(f"BROKER REGISTER {broker} host=localhost port={broker} session={_HOUR_MS}")
+            self.write(f"BROKER HEARTBEAT {broker}")
+        self.write("TOPIC CREATE old partitions=1 replication=3 by=day-0")
+        for number, first in enumerate(range(1, partitions, TOPIC_PARTITIONS)):
+            self.write(f"TOPIC CREATE t{number} partitions={min(TOPIC_PARTITIONS, partitions - first)} replication=3")
+        self.report_hash()
+
+    def write(self, line: str) -> None:
+        request = parse(line.encode()).request
+        while (outcome := self._active.submit(request, 0.0, self.now_ms)) is None:
+            pass
+        if isinstance(outcome.result, RefusedError):
+            raise outcome.result
+        self._commit()
+
+    def report_hash(self) -> None:
+        self._active.on_deadline(1.0, self.now_ms)
+        self._commit()
+
+    def _commit(self) -> None:
+        for values in self._active.take_batches():
+            batch = RecordBatch(self.image.end_offset, self.image.epoch, len(values), *seal(values, self.now_ms))
+            self._append([batch])
+            self._active.commit(batch.end_offset, batch.leader_epoch, self.now_ms)
+
+    def idle_until(self, until_ms: int) -> None:
+        """Write NoOps. They bypass the controller, which is much slower, so only `elect` may write after them."""
+        image, batches = self.image, []
+        while self.now_ms < until_ms:
+            self.now_ms += _IDLE_MS + _LATENESS_MS[self._random.getrandbits(2)]
+            batches.append(RecordBatch(image.end_offset + len(batches), image.epoch, 1, *seal(_NO_OP, self.now_ms)))
+            image.begin_batch(self.now_ms)
+        image.end_batch(image.end_offset + len(batches), image.epoch)
+        self._append(batches)
+
+    def _append(self, batches: Sequence[RecordBatch]) -> None:
+        for store in self.stores:
+            store.append(batches)
+            store.note_committed(store.end_offset)
+
+    def write_snapshots(self) -> None:
+        image = self.image
+        encoder = SnapshotEncoder(image.epoch, image.timestamp_ms)
+        parts = [encoder.header(mark=self._mark), *map(encoder.data, snapshot.values_of(image)), encoder.footer()]
+        for store in self.stores:
+            if flush := store.begin_flush():
+                flush.run()
+                store.finish_flush(flush)
+            writer = store.begin_snapshot(OffsetAndEpoch(image.epoch, image.end_offset))
+            writer.write(b"".join(parts))
+            writer.finish()
+            store.clean(self.now_ms)
