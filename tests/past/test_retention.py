@@ -6,11 +6,12 @@ import trio.testing
 
 from tests.node.client import make_client
 from tests.node.cluster import Cluster
-from yakt.storage.store import RETAINED_SNAPSHOTS, LogLimits
+from yakt.storage.retention import RETAINED_SNAPSHOTS
+from yakt.storage.store import LogLimits
 
 
 @pytest.mark.parametrize(
-    ("free", "rounds", "is_whole"), [(None, 3, False), (1 << 30, 3, True), (0, 3, False), (1 << 30, 20, False)]
+    ("free", "rounds", "is_whole"), [(None, 3, False), (1 << 30, 3, True), (0, 3, False), (1 << 30, 40, False)]
 )
 async def test_history_survives_broker_restarts_within_the_limits_of_disk_and_snapshots(
     nursery: trio.Nursery, autojump_clock: trio.testing.MockClock, free: int | None, rounds: int, is_whole: bool

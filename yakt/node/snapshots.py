@@ -202,6 +202,7 @@ class SnapshotsOnRequest:
         return [
             snapshot_row(snapshot_id, size, await self.count_records(snapshot_id))
             for snapshot_id, size in self.store.snapshots
+            if (snapshot_id, size) in self.store.snapshots  # It may have been deleted while another was counted.
         ]
 
     async def count_records(self, snapshot_id: OffsetAndEpoch) -> int:
@@ -370,7 +371,10 @@ class Snapshots(SnapshotsOnRequest):
         """Delete segments and snapshots past the retention limits, and tell the core the new log start offset."""
         if self.driver.loader.image.skipped:
             return  # a newer release can make sense of the records
+        count_before = len(self.store.snapshots)
         self.note_trimmed(self.store.clean(self.driver.environment.wall_ms()))
+        if len(self.store.snapshots) < count_before:
+            self._trim_at = 0.0  # The store deletes only some snapshots at a time.
 
     def note_trimmed(self, oldest: OffsetAndEpoch | None) -> None:
         """Tell the image and the core that the store has deleted everything before `oldest`; None if nothing."""

@@ -116,6 +116,11 @@ class SnapshotFiles:
         """Ids and sizes in bytes, oldest first."""
         return tuple(sorted(self._sizes.items()))
 
+    @property
+    def deleted_bytes(self) -> int:
+        """The size of the deleted snapshots whose files `sweep` has yet to remove."""
+        return sum(deleted.size for deleted in self._deleted.values())
+
     def newest_valid(self, notes: list[str]) -> SnapshotFile | None:
         """Find the newest snapshot that is intact, and drop the corrupt ones from the list.
 

@@ -11,6 +11,7 @@ puts the file on the list `Store.damage`, from which `yakt.storage.scrub` repair
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import pairwise
 from pathlib import Path
 
 import msgspec
@@ -20,7 +21,7 @@ from yakt.errors import DamagedDirectoryError, ReadError, StorageError
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.logger import logger
 from yakt.storage import format as fmt
-from yakt.storage import truncated
+from yakt.storage import retention, truncated
 from yakt.storage.derived_file import DerivedFile
 from yakt.storage.directory import has_records, kafka_indexes, open_directory, parsed, tidy
 from yakt.storage.disk import FailStopDisk, FileSystem
@@ -31,15 +32,13 @@ from yakt.storage.high_watermark import HighWatermarkFile, load_high_watermark
 from yakt.storage.membership import Membership
 from yakt.storage.recovery import RecoveredLog, recover_log
 from yakt.storage.replaced import keep_replaced
+from yakt.storage.retention import RETAINED_SNAPSHOTS, Span
 from yakt.storage.scrub.files import StoreFiles
 from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
 
-RETAINED_SNAPSHOTS = 16
-"""The number of snapshots that a large cluster keeps.
-
-A restart of all brokers writes as much log as four snapshots take, and so causes further snapshots.
-"""
+THINNED_MAX = 16
+"""How many snapshots one call of `Store.clean` thins. Each costs a sync, and an upgraded node may have hundreds."""
 
 
 class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,9 +50,11 @@ class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
     free_bytes: Callable[[], int] | None = None
     """Returns the free bytes of the disk.
 
-    If it is given, a large cluster keeps more than `retention_bytes`: the size of RETAINED_SNAPSHOTS snapshots, but at
-    most a third of the space available to the node.
+    If it is given, the limit grows beyond `retention_bytes`: to the size of RETAINED_SNAPSHOTS snapshots, and then by
+    `quiet_log_bytes`, but at most to a third of the space available to the node.
     """
+    quiet_log_bytes: int = 0
+    """The space that a quiet log needs for `retention_ms`."""
     retention_ms: int = 7 * 24 * 3600 * 1000
     tail_bytes: int = 16 << 20
     """How much of the end of the log is kept in memory."""
@@ -235,6 +236,8 @@ class Store:
         self._snapshots = snapshots
         self._newest = newest
         self._last_download_end = Offset(0)
+        self._span_sizes: dict[tuple[OffsetAndEpoch, OffsetAndEpoch], int] = {}
+        """The bytes of log between neighbouring snapshots. Measuring them reads the disk, and they never change."""
         self._log: SegmentedLog = recovered_log.log
         self._mark_snapshot()
         snapshots.before_adopted = self._log.sync_recovery_point_past
@@ -284,6 +287,14 @@ class Store:
     def end_offset(self) -> Offset:
         """The offset after the last record."""
         return self._log.end_offset
+
+    @property
+    def was_log_replaced(self) -> bool:
+        """Whether the log seems to start where a download, a repair or a restore has started it anew.
+
+        Each of those begins a segment at a snapshot. Retention trims to the start of a segment only by chance.
+        """
+        return self._log.segments[0].base_offset == self.start_offset > 0
 
     def offer(self, batch: RecordBatch) -> None:
         """Make a batch readable that will be appended next, so that it can be sent to the followers before it is
@@ -502,33 +513,73 @@ class Store:
             self._disk.on_log_started()
 
     def clean(self, now_ms: int) -> OffsetAndEpoch | None:
-        """Delete old snapshots, and the log before the oldest one that is left. To be called about once a minute.
+        """Delete snapshots and log beyond the retention limits. To be called about once a minute.
 
-        As in Kafka, this happens while there are at least two snapshots and the total size or the age of the oldest one
-        exceeds its limit. The log before the first snapshot is deleted if the size alone exceeds it. Returns the oldest
-        snapshot that is left, or None if nothing was deleted.
+        Snapshots between others go first; see `yakt.storage.retention`. Then the oldest snapshot and the log after it
+        go, while there are at least two snapshots and a limit is exceeded. The log before the first snapshot is deleted
+        if the size alone exceeds its limit. Returns the oldest snapshot that is left, or None if the start of the
+        history is unchanged. If snapshots were deleted, another call may delete more.
         """
         self._snapshots.sweep(now_ms)
+        size_limit = self._size_limit()
+        if not self._thin(size_limit, now_ms):
+            return None
+
         oldest: OffsetAndEpoch | None = None
         ids = list(self._snapshots.ids)
-        if ids and self._log.start_offset < ids[0].offset and self._is_too_large():
+        if ids and self._log.start_offset < ids[0].offset and self._used_bytes() > size_limit:
             oldest = ids[0]
             self._log.trim(oldest.offset)
-        while len(ids) >= 2 and (self._is_too_large() or self._is_too_old(ids[0], now_ms)):
+        while len(ids) >= 2 and (self._used_bytes() > size_limit or self._has_expired(ids[0], ids[1], now_ms)):
             self._snapshots.retire(ids.pop(0), now_ms)
             oldest = ids[0]
             self._log.trim(max(self._log.start_offset, oldest.offset))
         return oldest
 
-    def _is_too_large(self) -> bool:
-        used, limits = self._log.size + sum(size for _, size in self._snapshots.sizes), self._limits
-        if used <= limits.retention_bytes or limits.free_bytes is None or self._newest is None:
-            return used > limits.retention_bytes
-        return used > min(RETAINED_SNAPSHOTS * self._newest.size, (used + limits.free_bytes()) // 3)
+    def _thin(self, size_limit: int, now_ms: int) -> bool:
+        """Delete snapshots between others. Returns False if the next call has to go on with that."""
+        for _ in range(THINNED_MAX):
+            if len(self._snapshots.ids) <= RETAINED_SNAPSHOTS and self._used_bytes() <= size_limit:
+                return True
+            try:
+                spans = self._spans()
+            except ReadError:
+                return True
+            snapshot_id = retention.snapshot_to_thin(spans, size_limit, self._limits.retention_ms)
 
-    def _is_too_old(self, oldest: OffsetAndEpoch, now_ms: int) -> bool:
+            # A repair keeps the history from the first snapshot after the damage, which may be this one.
+            if snapshot_id is None or self.damage.unrepaired:
+                return True
+            self._snapshots.retire(snapshot_id, now_ms)
+        return False
+
+    def _spans(self) -> list[Span]:
+        """The log between each two snapshots. A download leaves older snapshots without any. Raises ReadError."""
+        log = self._log
+        ids = [snapshot_id for snapshot_id in self._snapshots.ids if snapshot_id.offset >= log.start_offset]
+        known = self._span_sizes
+        self._span_sizes = {
+            (start, end): known.get((start, end)) or log.bytes_from(start.offset) - log.bytes_from(end.offset)
+            for start, end in pairwise(ids)
+        }
+        find = self._snapshots.find
+        return [Span(find(start), find(end), size) for (start, end), size in self._span_sizes.items()]
+
+    def _used_bytes(self) -> int:
+        return self._log.size + sum(size for _, size in self._snapshots.sizes)
+
+    def _size_limit(self) -> int:
+        limits = self._limits
+        if limits.free_bytes is None or self._newest is None:
+            return limits.retention_bytes
+        wanted = max(limits.retention_bytes, RETAINED_SNAPSHOTS * self._newest.size) + limits.quiet_log_bytes
+        available = self._used_bytes() + self._snapshots.deleted_bytes + limits.free_bytes()
+        return max(limits.retention_bytes, min(wanted, available // 3))
+
+    def _has_expired(self, oldest: OffsetAndEpoch, following: OffsetAndEpoch, now_ms: int) -> bool:
+        find = self._snapshots.find
         try:
-            return now_ms - self._snapshots.find(oldest).timestamp_ms > self._limits.retention_ms
+            return retention.has_expired(find(oldest), find(following), now_ms, self._limits.retention_ms)
         except ReadError:
             return False
 

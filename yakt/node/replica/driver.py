@@ -435,8 +435,12 @@ class Driver:
             piece = message.data
             try:
                 data = self.disk.read_snapshot(piece.snapshot_id, piece.position, piece.max_bytes)
-            except ReadError:  # This error restarts the download, so it cannot continue in a rewritten file.
-                self.failed_fetches += 1
+            except (ReadError, LookupError) as exc:
+                # A LookupError is no fault of the disk: the core lists a thinned snapshot until the log is trimmed.
+                if isinstance(exc, ReadError):
+                    self.failed_fetches += 1
+
+                # This error restarts the download, so it cannot continue in a rewritten file.
                 error = Error.SNAPSHOT_NOT_FOUND
                 return FetchSnapshotResponse(error=error, leader_id=message.leader_id, epoch=message.epoch)
             return replace(message, data=data)
