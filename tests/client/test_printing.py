@@ -116,3 +116,11 @@ def test_the_advice_of_a_subcommand_is_rewritten_only_for_a_person(typed, text, 
     assert advice in err
     complain(text)
     assert capsys.readouterr().err == f"{text}\n", "the dialect ends with the run"
+
+
+def test_a_terminal_shows_once_where_the_history_starts(attach, shown):
+    attach(sys.stdout, sys.stderr)
+    text = shown('OK count=0 offset=9 since=5 note="this node knows little"')
+    assert text.count("this node knows little") == 1
+    assert "OK count=0 offset=9 since=5" in text
+    assert ("Note: " in text) == ("yakt.client.shell.render" in sys.modules)

@@ -350,13 +350,14 @@ _CHANGES = (
         options=(_SAY, Option(key="newest", type=Boolean(), text="true: list the newest change first")),
         paged=True,
         rows=_CHANGE_ROWS,
-        reply=("count", "offset", "since"),
+        reply=("count", "offset", "since", "note"),
         notes=(
             "A topic's history includes its partitions and configs. A broker's history includes its configs.",
             "A user's history covers quotas, credentials, ACLs and tokens. That of a client-id or an ip covers quotas.",
             "Deleted entities have a history too.",
             "The cluster's history includes all changes, and always lists the newest first.",
             "since= in the OK line is the oldest offset that is still in the log.",
+            "If earlier changes were deleted from the log, note= says from which time on the changes are known.",
         ),
         examples=(
             Example(line="HISTORY topic/orders say=true", text="with a sentence for each change"),
@@ -412,7 +413,7 @@ _CHANGES = (
             Option(key="parts", type=Integer(1, 1000), text="the number of intervals (default: 24)"),
         ),
         rows=("span",),
-        reply=("count", "offset", "since", "time", "after_first", "before_last"),
+        reply=("count", "offset", "since", "time", "after_first", "before_last", "note"),
         notes=(
             "Each interval ends at its time=; pass its offset= as at= to read the state at that moment. "
             "changes= counts all its changes, and brokers= those to brokers.",

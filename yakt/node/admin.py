@@ -21,7 +21,7 @@ from yakt.node import explanations
 from yakt.node.errors import failed_to_answer, read_only
 from yakt.node.log_view import LogView
 from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, snapshot_row, verify_snapshot
-from yakt.past import log_queries
+from yakt.past import log_queries, missing_past
 from yakt.past.log_rows import rows_of
 from yakt.queries.explain import type_
 from yakt.queries.quorum_outlook import tolerance
@@ -75,10 +75,15 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
             return Answer({"offset": await view.times.first_at(time_ms, view.present.end_offset)})
         case queries.ReadHistory() | queries.Blame() | queries.Compare():
             await view.confirm(request.options)
-            return await log_queries.answer(view.history, request.command, request.options, viewer)
+            try:
+                changes = await log_queries.answer(view.history, request.command, request.options, viewer)
+            except RefusedError as refusal:
+                raise missing_past.explained(view.history, request.command, refusal) from None
+            return missing_past.with_note(view.history, request.command, changes)
         case queries.ShowTimeline():
             await view.confirm(request.options)
-            return await view.timeline.answer(request.command, request.options.at_offset)
+            spans = await view.timeline.answer(request.command, request.options.at_offset)
+            return missing_past.with_note(view.history, request.command, spans)
         case queries.CreateSnapshot():
             return await create_snapshot(view, request.command, request.options)
         case queries.ReadSnapshot(id=name, start=start):
@@ -177,12 +182,10 @@ async def read_log(view: LogView, start: int, limit: int) -> Answer:
 def _check_kept(view: LogView, offset: int) -> None:
     oldest = view.next_record(offset)
     if offset < oldest:
-        raise RefusedError(
-            "OFFSET_COMPACTED",
-            f"the log is only retained from offset {oldest} onwards",
-            details={"oldest": oldest},
-            hint=f"LOG from={oldest}",
-        )
+        message = f"the log is only retained from offset {oldest} onwards"
+        if oldest == view.history.start_offset:  # Opened files can also have earlier records, with gaps between them.
+            message += f": {view.history.describe_start()}"
+        raise RefusedError("OFFSET_COMPACTED", message, details={"oldest": oldest}, hint=f"LOG from={oldest}")
 
 
 async def create_snapshot(view: LogView, command: queries.CreateSnapshot, options: Options) -> Answer:

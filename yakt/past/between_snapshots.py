@@ -8,6 +8,7 @@ from yakt.errors import RefusedError
 from yakt.image.image import MetadataImage
 from yakt.image.tables import Change, Table
 from yakt.logfiles.store import HeldStore
+from yakt.past import history_start
 from yakt.past.history import History
 from yakt.past.selected import Step
 from yakt.queries.selection import Selection
@@ -32,6 +33,10 @@ class HeldHistory(History):
                 details={"oldest": self.start_offset},
             )
         super().check(offset, key)
+
+    def describe_start(self) -> str:
+        """See `History.describe_start`."""
+        return history_start.describe_files(self.start_offset, self._start_ms())
 
     async def steps(
         self, since: int, end_offset: int, selection: Selection | None = None, *, for_words: bool = False

@@ -29,6 +29,7 @@ from yakt.metadata import errors
 from yakt.metadata.codec import decode_pieces
 from yakt.metadata.moments import Moment, Time
 from yakt.metadata.tags import OriginReader
+from yakt.past import history_start
 from yakt.past.index import READ_BYTES, PastIndex
 from yakt.past.memory_room import check_room
 from yakt.past.pieces import PIECE_RECORDS
@@ -36,6 +37,7 @@ from yakt.past.record_times import first_at
 from yakt.past.selected import SelectedReader, Step
 from yakt.past.service_store import ServiceStore
 from yakt.queries.selection import Selection
+from yakt.storage.store import Store
 from yakt.wire.batch import timestamp_ms
 
 PIECE_CHANGES = 20_000
@@ -184,9 +186,7 @@ class History:
         """The offset of a moment that can be read; None is now. Raises as `check` does."""
         offset = self.end_offset if moment is None else self.locate(moment)
         if isinstance(moment, Time) and offset < self.start_offset:
-            refusal = self.compacted(key)
-            message = f"the log no longer reaches back to {moment}: {refusal.message}"
-            raise RefusedError(refusal.code, message, hint=refusal.hint, details=refusal.details)
+            raise self.compacted(key, f"the log no longer reaches back to {moment}")
         self.check(offset, key)
         return offset
 
@@ -214,10 +214,29 @@ class History:
         if offset < self.start_offset:
             raise self.compacted(key)
 
-    def compacted(self, key: str) -> RefusedError:
-        """The refusal for an offset that is no longer kept; `key` as in `check`."""
+    def compacted(self, key: str, problem: str | None = None) -> RefusedError:
+        """The refusal for an offset that is no longer kept; `key` as in `check`. `problem` starts its message."""
         hint = f"FETCH since={self.start_offset}" if key == "since" else f"{key}={self.start_offset}"
-        return errors.offset_compacted(self.start_offset, hint)
+        refusal = errors.offset_compacted(self.start_offset, hint)
+        message = f"{problem or refusal.message}: {self.describe_start()}"
+        return RefusedError(refusal.code, message, hint=hint, details=refusal.details)
+
+    def describe_start(self) -> str:
+        """Say from which time on the changes are known, and how to get more. For a log that has lost its start."""
+        was_replaced = isinstance(self._store, Store) and self._store.was_log_replaced
+        return history_start.describe_node(self.start_offset, self._start_ms(), was_log_replaced=was_replaced)
+
+    def _start_ms(self) -> int | None:
+        """The time of the first kept record, or of the present state if there is no record; None if it is unknown."""
+        start = self.start_offset
+        if start > self.end_offset:
+            return None  # A downloaded snapshot is being loaded.
+        if start == self.end_offset:
+            return self.present.timestamp_ms
+        try:
+            return timestamp_ms(self._store.read(start, Offset(start + 1), 1)[0].body)
+        except ReadError:
+            return None
 
     def start_of_span(self, end_offset: int) -> int:
         """The offset of the last snapshot below `end_offset`, or else the first that is kept."""

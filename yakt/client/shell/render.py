@@ -166,6 +166,9 @@ class Renderer:
         reasons = pairs.get("reasons")
         for reason in reasons if isinstance(reasons, list) else ():
             self._print_wrapped(self.dialect.sentence(str(reason)), "yellow")
+        if "note" in pairs and "since" in pairs:
+            self._print_wrapped(f"Note: {pairs['note']}.", "yellow")
+            pairs = {key: value for key, value in pairs.items() if key != "note"}
         if pairs.get("check") is True:
             self._print("This was a dry run: nothing was written.", "dim")
         text = f"OK{_format_pairs(pairs)}"

@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 import { foldThrottles } from "./groups.js";
 import { momentLink } from "./parts.js";
-import { clock, day, many, moment, number } from "./words.js";
+import { clock, day, lostPast, many, moment, number } from "./words.js";
 
 /**
  * A line for each operation, under its day; it can be opened to show the other changes that the operation made. Its time leads
@@ -39,5 +39,5 @@ export function feedView({ feed, pastFeed, past }) {
   const shown = past === null ? feed : pastFeed;
   if (shown.groups.length) return changeList(foldThrottles(shown.groups), { isCut: shown.isCut, past: null });
   const nothing = past === null ? "The log has no changes." : "The log has no changes before this moment.";
-  return h("p", { class: "empty" }, shown.isLoading ? "Loading…" : (shown.error ?? nothing));
+  return h("p", { class: "empty" }, shown.isLoading ? "Loading…" : (shown.error ?? nothing + lostPast(shown.note)));
 }

@@ -8,7 +8,7 @@ import { groupsOf } from "./groups.js";
 import { link, pagerOf, partitionTable, sign, tile, topicCondition } from "./parts.js";
 import { unitNote } from "./units.js";
 import { pastView } from "./views.js";
-import { brokerState, brokerStatus, condition, many, number } from "./words.js";
+import { brokerState, brokerStatus, condition, lostPast, many, number } from "./words.js";
 
 /** What can be asked about each kind of thing. The first question is asked when the dialog opens. */
 export const QUESTIONS = {
@@ -48,11 +48,11 @@ function answerView(state, actions) {
   return kind === "restart" ? restartView(state, actions) : lossView(state, `${kind} ${name}`, actions);
 }
 
-function historyView({ open, past, status }, turn) {
+function historyView({ open, past }, turn) {
   const { answer, answerAfter, askedAt } = open;
   const { groups, isCut } = groupsOf(answer);
   const hasNewer = answerAfter.length > 0;
-  const lost = !isCut && status?.log_start > 0 ? ` Records before offset ${number(status.log_start)} are no longer retained.` : "";
+  const lost = lostPast(answer.pairs.note);
   if (!groups.length) return h("p", {}, `The log has no changes for this ${open.kind}${askedAt === null ? "" : " before this moment"}.${lost}`);
   return [
     h("p", { class: "note", key: "note" }, `Newest first. Select a time to see the state just after that change.${lost}`),

@@ -77,5 +77,6 @@ function subject(row) {
 export const groupsOf = ({ ok, rows, pairs }) => ({
   groups: rows.map(eventOf).reduceRight(withEvent, []),
   isCut: pairs.next !== undefined,
+  note: pairs.note,
   error: ok ? null : `The changes could not be read: ${pairs.msg}.`,
 });

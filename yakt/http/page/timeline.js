@@ -5,7 +5,7 @@ import { ask } from "./lines.js";
 import { isTravelling, onTravel, travel } from "./moment.js";
 import { momentLink } from "./parts.js";
 import { changed, state } from "./state.js";
-import { clock, localTime, many, moment, number, present } from "./words.js";
+import { clock, localTime, lostPast, many, moment, number, present } from "./words.js";
 
 const PARTS = 120;
 const HEIGHT = 100;
@@ -119,7 +119,8 @@ function caption(all) {
       : "The log has no records, so there is no history to show.";
   if (past !== null) return `Showing the past: the state before offset ${number(past)}, ${moment(summary.time)}.`;
   if (line && !line.ok) return `There is no timeline: ${line.pairs.msg}.`;
-  return `Each bar counts metadata changes; amber bars include broker changes. Select a moment to see the cluster as it was.${status.log_start ? ` The log is retained from offset ${number(status.log_start)}.` : ""}`;
+  const historyStart = line?.pairs.note?.split(". ")[0]; // The advice after it would not fit on the line. A history shows it.
+  return `Each bar counts metadata changes; amber bars include broker changes. Select a moment to see the cluster as it was.${lostPast(historyStart)}`;
 }
 
 // --- picking a moment

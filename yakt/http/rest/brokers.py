@@ -114,7 +114,8 @@ async def list_changes(request: ApiRequest, given: object) -> RouteReply:
     broker_id = await find_broker(request, given, with_closed=True)
     changes: list[Row] = []
     previous: Row | None = None
-    for row in await _read_history(request, Entity("broker", str(broker_id))):
+    rows, note = await _read_history(request, Entity("broker", str(broker_id)))
+    for row in rows:
         if row.kind != "broker":
             continue
         if row.pairs.get("deleted"):
@@ -136,18 +137,20 @@ async def list_changes(request: ApiRequest, given: object) -> RouteReply:
                 integer_of(row.pairs, "time"),
             )
             for row in changes
-        ]
+        ],
+        headers={"YAKt-Note": note} if note else {},
     )
 
 
-async def _read_history(request: ApiRequest, broker: Entity) -> list[Row]:
+async def _read_history(request: ApiRequest, broker: Entity) -> tuple[list[Row], str]:
+    """The rows, and the note about changes that the log no longer has, or ""."""
     rows: deque[Row] = deque(maxlen=HISTORY_ROWS_MAX)
     after: str | None = None
     while True:
         answer = await request.run(ReadHistory(broker, limit=HISTORY_ROWS_MAX, after=after))
         rows += answer.rows
         if "next" not in answer.pairs:
-            return list(rows)
+            return list(rows), str(answer.pairs.get("note", ""))
         after = str(answer.pairs["next"])
 
 
