@@ -182,6 +182,8 @@ class Bootstrap:
         """Note how far an attempt to reach `node` has got. A node that has accepted a connection owes an answer."""
         if node not in self._trust.named_in_file:
             return
+        for former in self._dials.keys() - self._trust.named_in_file:
+            del self._dials[former]
         owes_answer = self._dials.get(node) is DialProgress.CONNECTED
         if not owes_answer or progress is DialProgress.OTHER_CLUSTER:
             self._dials[node] = progress

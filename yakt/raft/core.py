@@ -691,6 +691,8 @@ class RaftCore:
         role = quorum.role
         if not isinstance(source, int):
             return  # This node sends no requests to an outside observer.
+        if len(quorum.unreachable) > quorum.config.observers_max:
+            quorum.unreachable &= {*quorum.voters.ids, *quorum.trust.peers}  # The others have left long ago.
         quorum.unreachable.add(source)
         quorum.linked.discard(source)
         quorum.distances.on_disconnected(source)
