@@ -22,7 +22,15 @@ from yakt.peer.connection import (
     receive_welcome,
     send_hello,
 )
-from yakt.peer.messages import Identity, PeerMessage, PingRequest, PingResponse, Welcome
+from yakt.peer.messages import (
+    ForwardRequest,
+    ForwardResponse,
+    Identity,
+    PeerMessage,
+    PingRequest,
+    PingResponse,
+    Welcome,
+)
 from yakt.raft.messages import (
     FetchRequest,
     FetchResponse,
@@ -110,6 +118,29 @@ async def test_a_response_is_sent_only_over_the_connection_of_its_request(
         assert answerer.connection.send_response(ANSWER, 5)
         assert not answerer.connection.send_response(ANSWER, 5), "a request has one response"
         nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("order", [1, -1])
+async def test_requests_of_different_kinds_with_the_same_id_each_get_their_response(nursery, order):
+    here, there = trio.testing.memory_stream_pair()
+    asker, answerer = side(here, dialled=True), side(there, dialled=False)
+    nursery.start_soon(asker.connection.run)
+    nursery.start_soon(answerer.connection.run)
+    for request in (FETCH, ForwardRequest(client="", address="", timeout_ms=1, lines=()), ASK):
+        asker.connection.send_request(request, 1)
+    await trio.testing.wait_all_tasks_blocked()
+
+    responses = [FETCHED, ForwardResponse(()), ANSWER][::order]
+    assert all(answerer.connection.send_response(response, 1) for response in responses)
+    await trio.testing.wait_all_tasks_blocked()
+    assert asker.messages == [(response, 1) for response in responses]
+
+
+async def test_a_message_that_cannot_be_encoded_ends_only_its_connection():
+    here, _ = trio.testing.memory_stream_pair()
+    connection = side(here, dialled=True).connection
+    assert not connection.send_request(ReadIndexRequest(epoch=Epoch(2**31)), 1)
+    assert "2147483648 is not a valid int32" in connection.reason
 
 
 async def test_the_number_of_unanswered_requests_is_limited(
@@ -446,3 +477,14 @@ async def test_round_trips_are_measured_once_a_second_even_after_a_dropped_answe
         nursery.cancel_scope.cancel()
     assert measured == pytest.approx([0.3, 0.1, 0.1, 0.9, 0.2])
     assert sent_at == pytest.approx([0, 0.3, 0.4, 1.4, 2.4, 3.4])
+
+
+async def test_round_trips_are_still_measured_when_the_ids_of_pings_start_again(autojump_clock, nursery):
+    here, there = trio.testing.memory_stream_pair()
+    measured = []
+    nursery.start_soon(
+        side(here, dialled=True, round_trip_measured=lambda *found: measured.append(found)).connection.run
+    )
+    nursery.start_soon(side(there, dialled=False).connection.run)
+    await trio.sleep(105)
+    assert len(measured) >= 105

@@ -277,6 +277,8 @@ _SCHEMAS = {
 }
 _API_OF: dict[type[Any], PeerApi] = {spoken.request.cls: api for api, spoken in _SCHEMAS.items()}
 _REQUESTS = frozenset(_API_OF)
+RESPONSE_TYPES: dict[type[Any], type[Any]] = {spoken.request.cls: spoken.response.cls for spoken in _SCHEMAS.values()}
+"""The type of the response to each type of request."""
 _Codecs: TypeAlias = dict[tuple[int, int, int], tuple[PeerApi, Codec[Any]]]
 """The codecs of one protocol version, by the fields of a frame's header: kind, API key and version."""
 

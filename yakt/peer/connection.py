@@ -91,9 +91,13 @@ class PeerConnection:
         self._outbox_filled = trio.Event()
         self._scope = trio.CancelScope()
         self._heard = trio.current_time()
-        self._unanswered: dict[int, codec.PeerApi] = {}
-        """Requests that came over this connection, by correlation id. A peer that was restarted may use ids again that
-        it used on an earlier connection, so a response is sent only where its request came from."""
+        self._unanswered: dict[tuple[type, int], codec.PeerApi] = {}
+        """Requests that came over this connection, by the type of their response and their correlation id.
+
+        The id alone is not unique: up to release 0.11.0, Raft's ids run into those of forwarded commands when they
+        wrap. A peer that was restarted may also use ids again that it used on an earlier connection, so a response is
+        sent only where its request came from.
+        """
         self._on_probe_answered: Callable[[], None] | None = None
 
     @property
@@ -112,7 +116,7 @@ class PeerConnection:
 
     def send_response(self, response: PeerResponse, correlation: int) -> bool:
         """Send a response without waiting. False: it was dropped, or no request on this connection waits for it."""
-        api = self._unanswered.pop(correlation, None)
+        api = self._unanswered.pop((type(response), correlation), None)
         return api is not None and self._put(api, response, correlation)
 
     def probe(self, on_answer: Callable[[], None]) -> None:
@@ -123,10 +127,10 @@ class PeerConnection:
     def _put(self, api: codec.PeerApi, message: PeerMessage, correlation: int) -> bool:
         if self.reason is not None:
             return False
-        pieces = codec.encode(api, message, correlation, self.protocol)
         try:
+            pieces = codec.encode(api, message, correlation, self.protocol)
             sent = self._outbox.put(pieces, bulk=api is codec.PeerApi.FETCH_SNAPSHOT, join=api is codec.PeerApi.FORWARD)
-        except OSError as exc:
+        except (OSError, CodecError) as exc:  # The caller may be the driver, where any exception ends the node.
             self.close(f"cannot send: {exc}")
             return False
         if not self._outbox.is_idle:
@@ -204,7 +208,7 @@ class PeerConnection:
             return  # The connection is closing, so what this node knew of the peer may no longer be true.
         if not self.dialled:
             unanswered = self._unanswered
-            unanswered[frame.correlation] = frame.api
+            unanswered[codec.RESPONSE_TYPES[type(message)], frame.correlation] = frame.api
             if len(unanswered) > UNANSWERED_MAX:
                 del unanswered[next(iter(unanswered))]
         self._receive(self, message, frame.correlation)

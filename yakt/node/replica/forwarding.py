@@ -15,6 +15,7 @@ from yakt.node.errors import timed_out
 from yakt.node.replica.environment import CannotForwardError, Environment
 from yakt.node.replica.request_groups import RequestGroupState, WriteGroup
 from yakt.node.replica.write_queue import WriteQueue
+from yakt.raft.quorum import CORRELATION_MAX
 
 RETRY_S = 0.02
 """How long to wait before a group is sent again to a node that said it does not lead."""
@@ -30,7 +31,9 @@ class Forwarding:
         self._queue = queue
         self._sent: dict[int, tuple[NodeId, WriteGroup]] = {}
         """The forwarded groups by correlation id, each with the node that it was sent to."""
-        self._last_correlation = 0
+        self._last_correlation = CORRELATION_MAX
+        """These ids have 64 bits, and stay above those of the Raft core, which uses the same connection. A leader of
+        release 0.11.0 or earlier exits if two waiting requests have the same id."""
         self.retry_at = Instant(0.0)
         """Nothing is sent before this time; 0 if nothing has to wait."""
 
@@ -42,7 +45,7 @@ class Forwarding:
             yield group
 
     def next_correlation(self) -> int:
-        """A number that no other request forwarded by this node has."""
+        """A number that no other request of this node has."""
         self._last_correlation += 1
         return self._last_correlation
 
