@@ -28,6 +28,11 @@ CLUSTER_ID_PATTERN = "[ -~]{1,255}"
 CLUSTER_ID_WORDS = "1 to 255 printable ASCII characters"
 
 
+def next_int32(counter: int) -> int:
+    """The next value of a counter that is stored in 32 bits. It wraps as Java's `int` does in a broker's image."""
+    return counter + 1 if counter < 2**31 - 1 else -(2**31)
+
+
 def format_uuid(uuid: Uuid) -> str:
     """Return Kafka's text form: 22 characters of base64url without padding."""
     return base64.urlsafe_b64encode(uuid)[:22].decode("ascii")

@@ -13,7 +13,7 @@ from yakt.controller.heartbeats import CAUGHT_UP
 from yakt.controller.partition_change import lead_leaderless, leaderless_on, remove_broker_everywhere
 from yakt.controller.partition_jobs import PIECE_PARTITIONS, JobKind
 from yakt.controller.replaced_disks import assign_to_missing_directory
-from yakt.ids import Uuid, format_uuid
+from yakt.ids import Uuid, format_uuid, next_int32
 from yakt.image.lookups import find_broker
 from yakt.image.row_records import broker_record
 from yakt.image.state import State
@@ -181,7 +181,7 @@ def change(state: State, command: ChangeBroker, context: DecisionContext) -> Dec
     else:
         changed = _end_point(host, port, protocol)
     record = msgspec.structs.replace(broker_record(row), end_points=(changed, *row.end_points[1:]), rack=rack)
-    tag = RegistrationTag(row.changes + 1, row.session_ms, None if protocol in PROTOCOLS else protocol)
+    tag = RegistrationTag(next_int32(row.changes), row.session_ms, None if protocol in PROTOCOLS else protocol)
     return Decision([with_registration(record, tag)], {"epoch": row.epoch})
 
 
@@ -322,7 +322,7 @@ def _register(
     before = state.brokers.get(broker_id)
     closed = state.closed.get(broker_id)
     known_changes = before.changes if before is not None else closed.changes if closed is not None else -1
-    tag = RegistrationTag(known_changes + 1, tag.session_ms, tag.protocol)
+    tag = RegistrationTag(next_int32(known_changes), tag.session_ms, tag.protocol)
     removal: Pieces = iter(())
     is_new_incarnation = before is None or before.incarnation != record.incarnation_id
     if before is None or is_new_incarnation:

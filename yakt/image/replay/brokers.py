@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from yakt.errors import ReplayError
-from yakt.ids import Uuid
+from yakt.ids import Uuid, next_int32
 from yakt.image.replay.function import put_record, remove, untagged
 from yakt.image.state import State
 from yakt.metadata import records as r
@@ -26,7 +26,7 @@ def register(state: State, record: r.RegisterBrokerRecord, offset: int) -> None:
     if extra is None:  # written by a Kafka controller: count the change as YAKt would have
         closed = state.closed.get(record.broker_id)
         known = before.changes if before is not None else closed.changes if closed is not None else -1
-        extra = RegistrationTag(known + 1)
+        extra = RegistrationTag(next_int32(known))
     for directory in record.log_dirs:
         owner = state.directories.get(directory)
         if owner is not None and owner != record.broker_id:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from yakt.errors import ReplayError
-from yakt.ids import Uuid
+from yakt.ids import Uuid, next_int32
 from yakt.image.partition_table import HAS_ELR
 from yakt.image.replay.function import Run
 from yakt.image.row_records import hashed_partition_value
@@ -157,8 +157,8 @@ def changed_partition(
         old.adding if record.adding_replicas is None else record.adding_replicas,
         record.leader if is_leader_named else old.leader,
         old.recovery if record.leader_recovery_state < 0 else record.leader_recovery_state,
-        old.leader_epoch + 1 if is_leader_named else old.leader_epoch,
-        old.partition_epoch + 1,
+        next_int32(old.leader_epoch) if is_leader_named else old.leader_epoch,
+        next_int32(old.partition_epoch),
         directories,
         offset,
         old.elr if record.eligible_leader_replicas is None else shared[record.eligible_leader_replicas],
@@ -184,7 +184,8 @@ def clear_elr(state: State, record: r.ClearElrRecord, offset: int) -> None:
         raise ReplayError(f"eligible leader replicas of topic {name} are cleared, but it does not exist")
     for row in state.partitions.having(HAS_ELR):
         if not name or row.topic == name:
-            cleared = replace(row, partition_epoch=row.partition_epoch + 1, offset=offset, elr=(), last_known_elr=())
+            epoch = next_int32(row.partition_epoch)
+            cleared = replace(row, partition_epoch=epoch, offset=offset, elr=(), last_known_elr=())
             state.partitions.put(row.key, cleared, offset)
 
 
