@@ -1,10 +1,21 @@
-"""The newest batches, kept in memory so that the leader can send them without reading the files."""
+"""The newest batches, kept in memory so that the leader can send them without reading the files.
+
+A busy log keeps as many batches as its limit in bytes allows, because a replica can fall far behind within seconds. An
+idle log would fill that limit with 233,000 NoOps, which take four times their size in memory. The leader writes a NoOp
+only after half a second without other records, so each of them shortens the tail, down to IDLE_BATCHES_MAX.
+"""
 
 from bisect import bisect_right
 
 from yakt.batch import RecordBatch
 from yakt.ids import Epoch, Offset
 
+IDLE_BATCHES_MAX = 4096
+"""How many batches an idle log keeps. These are the NoOps of half an hour."""
+_DROPPED_PER_NO_OP = 32
+"""So few that replicas can still catch up from memory after a burst, and so many that it is freed within an hour."""
+_NO_OP_SIZE = 72
+"""The size of a batch with one NoOpRecord."""
 _COMPACT_AT = 1024
 """The lists are compacted when they contain this many removed batches, and at least as many removed as kept ones."""
 _REMOVED = RecordBatch(Offset(0), Epoch(0), 0, 0, b"")
@@ -42,9 +53,13 @@ class Tail:
                     self.clear()
         self._bases.append(batch.base_offset)
         batches.append(batch)
-        self.size += batch.size
+        size = batch.size
+        self.size += size
         while self.size > self.size_max and len(self) > 1:
             self._drop_oldest()
+        if size == _NO_OP_SIZE:
+            for _ in range(min(_DROPPED_PER_NO_OP, len(self) - IDLE_BATCHES_MAX)):
+                self._drop_oldest()
 
     def drop_below(self, start_offset: Offset) -> None:
         """Drop the batches that end at or below `start_offset`."""
