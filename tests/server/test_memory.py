@@ -34,6 +34,24 @@ async def test_a_quiet_node_collects_its_garbage(small_blocks, is_old_freed, aut
         gc.enable()
 
 
+async def test_a_large_node_frees_what_was_in_use_during_an_earlier_collection(autojump_clock, monkeypatch):
+    monkeypatch.setattr(memory, "SMALL_BLOCKS", 0)
+    monkeypatch.setattr(memory, "MIDDLE_EVERY", 3)
+    gc.disable()
+    try:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(memory.collect_garbage)
+            in_use = Cycle()
+            reference = weakref.ref(in_use)
+            await trio.sleep(memory.COLLECT_S * 1.5)
+            del in_use
+            await trio.sleep(memory.COLLECT_S * 2)
+            nursery.cancel_scope.cancel()
+        assert reference() is None
+    finally:
+        gc.enable()
+
+
 async def test_a_busy_node_postpones_the_collection_of_old_generations(autojump_clock, monkeypatch):
     collections = []
     monkeypatch.setattr(gc, "collect", collections.append)

@@ -27,6 +27,11 @@ SMALL_BLOCKS = 1_000_000
 """In a timed collection, a process with fewer allocated blocks than this collects all generations, which takes up to
 0.2 s.
 """
+MIDDLE_EVERY = 360
+"""A larger process collects only the youngest generation, and the middle one in every so many timed collections.
+Whatever is in use during a collection moves there, such as an attempt to connect that fails a moment later. Each
+collection of the middle generation moves a few such objects beyond reach, so it must be rare.
+"""
 
 
 def begin_serving() -> None:
@@ -53,11 +58,20 @@ async def collect_garbage() -> None:
     small ones.
     """
     due_at = trio.current_time() + COLLECT_S
+    timed_count = 0
     while True:
         await trio.sleep(YOUNG_S)
         if budget.is_anybody_waiting():
             gc.collect(1)
             due_at = max(due_at, trio.current_time() + 4 * YOUNG_S)
         elif trio.current_time() >= due_at:
-            gc.collect(2 if sys.getallocatedblocks() < SMALL_BLOCKS else 0)
+            timed_count += 1
+            gc.collect(_oldest_generation(timed_count))
             due_at = trio.current_time() + COLLECT_S
+
+
+def _oldest_generation(timed_count: int) -> int:
+    """The oldest generation that the timed collection with this number includes."""
+    if sys.getallocatedblocks() < SMALL_BLOCKS:
+        return 2
+    return 1 if timed_count % MIDDLE_EVERY == 0 else 0
