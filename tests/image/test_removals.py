@@ -26,3 +26,17 @@ def test_the_partitions_of_deleted_topics_are_freed():
         tracemalloc.stop()
     assert kept < 5000 * 50
     assert image.topic_changed_offset("t") == image.end_offset - 1
+
+
+def test_a_broker_leaves_the_index_with_its_last_partition():
+    image = MetadataImage()
+    for broker_id in range(2, 10):
+        topic_id = broker_id.to_bytes(16)
+        replicas = (1, broker_id)
+        partition = r.PartitionRecord(0, topic_id, replicas, replicas, (), (), 1, 0, 0, ())
+        image.replay(image.end_offset, 1, 1, [r.TopicRecord(f"t{broker_id}", topic_id), partition])
+        if broker_id != 5:
+            image.replay(image.end_offset, 1, 1, [r.RemoveTopicRecord(topic_id)])
+    table = image.partition_table
+    assert {*table._by_broker, *table._stale} == {1, 5}
+    assert [table.count_of(broker_id) for broker_id in (1, 4, 5)] == [1, 0, 1]

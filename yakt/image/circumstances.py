@@ -3,7 +3,7 @@ that was.
 """
 
 from bisect import bisect_right
-from collections import defaultdict
+from collections import defaultdict, deque
 
 from yakt.metadata.rows import BrokerRow
 
@@ -22,12 +22,27 @@ class ChangeCircumstances:
         """Where the metadata from ZooKeeper took effect."""
         self._before: defaultdict[int, list[tuple[int, int, BrokerRow | None]]] = defaultdict(list)
         """By broker, for each of its changes: the offset, that of its batch, and the row before."""
+        self._in_order: deque[int] = deque()
+        """The broker of each of those changes, oldest first."""
 
     def note_broker(self, broker_id: int, offset: int, batch_offset: int, old: BrokerRow | None, oldest: int) -> None:
         """Record a change of a broker. Offsets below `oldest` will no longer be queried."""
-        changes = self._before[broker_id]
-        del changes[: bisect_right(changes, oldest - 1, key=lambda change: change[0])]
-        changes.append((offset, batch_offset, old))
+        self.forget_below(oldest)
+        self._before[broker_id].append((offset, batch_offset, old))
+        self._in_order.append(broker_id)
+
+    def forget_below(self, oldest: int) -> None:
+        """Forget the changes below an offset, and each broker that has no later ones."""
+        while self._in_order:
+            broker_id = self._in_order[0]
+            changes = self._before[broker_id]
+            offset, _, _ = changes[0]
+            if offset >= oldest:
+                return
+            self._in_order.popleft()
+            del changes[0]
+            if not changes:
+                del self._before[broker_id]
 
     def broker_at(self, broker_id: int, offset: int) -> list[BrokerRow | None]:
         """The broker as it was at an offset, and after each of its later changes in the same batch.

@@ -9,18 +9,23 @@ from yakt.metadata import errors
 CHANGES_MAX = 65_536
 WEIGHT_MAX = 64 << 20
 """Roughly the bytes of old values that these changes may keep in memory."""
+TRIMMED_KEPT_MS = 600_000
+"""How long changes outlast their records. A short retention can delete records that a watch has yet to send."""
 
 
 class RecentChanges:
     """All changes at `start_offset` and above. Older ones are dropped, a quarter of the list at a time."""
 
-    __slots__ = ("_weight", "changes", "recording", "start_offset")
+    __slots__ = ("_trimmed_at_ms", "_trimmed_end", "_weight", "changes", "recording", "start_offset")
 
     def __init__(self) -> None:
         self.changes: list[Change] = []
         self.start_offset = 0
         self.recording = True
         self._weight = 0
+        self._trimmed_end = 0
+        self._trimmed_at_ms = 0
+        """When the log was seen to start at `_trimmed_end`."""
 
     def extend(self, changes: Sequence[Change]) -> None:
         """Add the changes that a batch made in watched tables, in commit order."""
@@ -31,6 +36,15 @@ class RecentChanges:
             self._weight += change.weight
         while len(self.changes) > CHANGES_MAX or self._weight > WEIGHT_MAX:
             self._drop(max(1, len(self.changes) // 4))
+
+    def note_log_start(self, log_start: int, now_ms: int) -> None:
+        """Drop the changes that the log has not had for TRIMMED_KEPT_MS. To be called regularly."""
+        if now_ms - self._trimmed_at_ms < TRIMMED_KEPT_MS:
+            return
+        if count := self.position(self._trimmed_end):
+            self._drop(count)
+        self._trimmed_end = log_start
+        self._trimmed_at_ms = now_ms
 
     def _drop(self, count: int) -> None:
         dropped = self.changes[:count]
