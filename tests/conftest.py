@@ -63,7 +63,7 @@ _WITHOUT_FORKS = (
     "tests/lab/dev/",
     "tests/server/test_serve.py",
     "tests/server/test_tls.py",
-    "tests/soak/",
+    "tests/soak/test_soak.py",
 )
 """These test or measure the processes themselves, so each of their nodes is a new interpreter, as it is for users."""
 

@@ -21,10 +21,11 @@ PARTS = {
         "tests/queries/",
         "tests/page/",
         "tests/kafka/test_repeated_forwarding.py",
-        "tests/soak/",
+        "tests/soak/test_soak.py",
         "tests/server/",
         "tests/test_any_input.py",
     ),
+    "aging": ("tests/soak/aging/",),
     "installs": ("tests/docs/", "tests/install/", "tests/tools/", "tests/test_setup.py", "tests/test_versions.py"),
     "clients": (
         "tests/lab/broker/",

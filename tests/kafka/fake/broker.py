@@ -5,6 +5,7 @@ does, and adds replicas to the ISRs of the partitions that it leads. Partitions 
 """
 
 import random
+import ssl
 from typing import Any, Literal
 
 import attrs
@@ -41,6 +42,9 @@ class FakeBroker:
     heartbeat_interval_s: float = 0.2
     incarnation: Uuid = attrs.Factory(lambda: Uuid(random.randbytes(16)))
     previous_epoch: int = -1
+    port: int = 9092
+    """The port that it registers. It does not listen there."""
+    tls: ssl.SSLContext | None = None
     state: State = "STARTING"
     epoch: int = -1
     fetches: int = 0
@@ -58,9 +62,9 @@ class FakeBroker:
 
     def __attrs_post_init__(self) -> None:
         name, find = str(self.id), lambda: self.raft_client.controller
-        self.heartbeat_channel = Channel(name, find, min(30.0, self.session_s / 2), self.session_s / 2)
-        self.forwarding_channel = Channel(name, find, 30.0, 60.0)
-        self.alter_partition_channel = Channel(name, find, 30.0, float("inf"))
+        self.heartbeat_channel = Channel(name, find, min(30.0, self.session_s / 2), self.session_s / 2, self.tls)
+        self.forwarding_channel = Channel(name, find, 30.0, 60.0, self.tls)
+        self.alter_partition_channel = Channel(name, find, 30.0, float("inf"), self.tls)
 
     @property
     def id(self) -> int:
@@ -128,7 +132,7 @@ class FakeBroker:
                         connection.close()
                         connection = None
                     with trio.fail_after(FETCH_S):
-                        connection = connection or await Connection.open(address, f"raft-client-{self.id}")
+                        connection = connection or await Connection.open(address, f"raft-client-{self.id}", self.tls)
                         handled = await self._fetch_once(connection)
                 except LOST:
                     if connection is not None:
@@ -178,7 +182,7 @@ class FakeBroker:
             self.id,
             self.raft_client.cluster_id,
             self.incarnation,
-            (wire.BrokerRegistrationListener("PLAINTEXT", "127.0.0.1", 9092),),
+            (wire.BrokerRegistrationListener("PLAINTEXT", "127.0.0.1", self.port),),
             (
                 wire.BrokerRegistrationFeature("metadata.version", 7, 21),
                 wire.BrokerRegistrationFeature("kraft.version", 0, 1),

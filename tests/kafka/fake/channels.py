@@ -1,5 +1,6 @@
 """A broker's connections to the controllers. Each carries one request at a time, and ApiVersions is the first."""
 
+import ssl
 from collections.abc import Callable
 from typing import Any
 
@@ -26,16 +27,18 @@ class Connection:
 
     address: Address
     client_id: str
-    stream: trio.SocketStream
+    stream: trio.SocketStream | trio.SSLStream
     offered: dict[int, tuple[int, int]] = attrs.Factory(dict)
     frames: FrameDecoder = attrs.Factory(lambda: FrameDecoder(100 << 20))
     waiting: list[bytes] = attrs.Factory(list)
     correlation: int = 0
 
     @classmethod
-    async def open(cls, address: Address, client_id: str) -> "Connection":
+    async def open(cls, address: Address, client_id: str, tls: ssl.SSLContext | None = None) -> "Connection":
         """Connect and send ApiVersions. Raises the exceptions in LOST."""
         stream = await trio.open_tcp_stream(address.host, address.port)
+        if tls is not None:
+            stream = trio.SSLStream(stream, tls, server_hostname=address.host)
         one = cls(address, client_id, stream)
         try:
             answer = await one.ask(apis.API_VERSIONS, 4, connections.ApiVersionsRequest("apache-kafka-java", "4.1.1"))
@@ -65,7 +68,8 @@ class Connection:
 
     def close(self) -> None:
         """Close the connection."""
-        self.stream.socket.close()
+        transport = self.stream.transport_stream if isinstance(self.stream, trio.SSLStream) else self.stream
+        transport.socket.close()
 
 
 @attrs.define(eq=False)
@@ -79,6 +83,7 @@ class Channel:
     find: Callable[[], Address | None]
     timeout_s: float
     total_s: float
+    tls: ssl.SSLContext | None = None
     retried: int = 0
     _connection: Connection | None = None
     _turn: trio.Lock = attrs.Factory(trio.Lock)
@@ -106,7 +111,7 @@ class Channel:
             self.close()
         with trio.fail_after(self.timeout_s):
             if self._connection is None:
-                self._connection = await Connection.open(address, self.client_id)
+                self._connection = await Connection.open(address, self.client_id, self.tls)
             least, most = self._connection.offered[api.key]
             assert least <= version <= most, f"{api.name} {version} is not supported"
             try:
