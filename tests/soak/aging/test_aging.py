@@ -23,8 +23,13 @@ ROUNDS = 102
 ROUNDS_PER_SAMPLE = 3
 SNAPSHOTS_PER_ROUND = 6
 ELECTIONS_PER_ROUND = 20
-REGISTRATIONS = ("entries of Table(controller).", "entries of Driver._controllers")
-"""As in Kafka, each controller id stays registered in the metadata after its voter is removed."""
+REGISTRATIONS = (
+    "entries of Table(controller).",
+    "entries of Driver._controllers",
+    "entries of yakt.wire.batch._PREFIXES",
+)
+"""As in Kafka, each controller id stays registered in the metadata after its voter is removed. That also makes a
+snapshot's batch longer, and there is a prefix for each record of the longest batch."""
 
 
 @pytest.fixture(autouse=True)
