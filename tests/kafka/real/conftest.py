@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import attrs
 import pytest
 
 from tests.kafka.lab.cluster import KafkaCluster, running_cluster
@@ -10,9 +11,14 @@ from tests.kafka.lab.releases import SHARED
 from tests.kafka.lab.tools import Tools
 
 
+def _keep_leaders(config):
+    """The cluster lives until its periodic election, which would move leaders in the middle of a test."""
+    return attrs.evolve(config, controller=attrs.evolve(config.controller, auto_leader_rebalance=False))
+
+
 @pytest.fixture(scope="package")
 def _cluster(kafka_tools: Callable[[str], Tools], tmp_path_factory: pytest.TempPathFactory) -> Iterator[KafkaCluster]:
-    with running_cluster(SHARED, tmp_path_factory.mktemp("stage"), kafka_tools) as opened:
+    with running_cluster(SHARED, tmp_path_factory.mktemp("stage"), kafka_tools, _keep_leaders) as opened:
         yield opened
 
 

@@ -42,7 +42,7 @@ pytestmark = pytest.mark.processes
 
 @pytest.fixture(scope="module")
 def _cluster() -> Iterator[KafkaCluster]:
-    with KafkaCluster(memory="1MiB", timeout=WAIT_S) as cluster:
+    with KafkaCluster(memory="1MiB", timeout=WAIT_S, config={"auto.leader.rebalance.enable": "false"}) as cluster:
         yield cluster
 
 

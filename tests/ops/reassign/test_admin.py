@@ -27,7 +27,7 @@ def admin_of(cluster: KafkaCluster):
 
 @pytest.fixture(scope="module")
 def shared() -> Iterator[KafkaCluster]:
-    with KafkaCluster(4, timeout=WAIT_S) as cluster:
+    with KafkaCluster(4, timeout=WAIT_S, config={"auto.leader.rebalance.enable": "false"}) as cluster:
         yield cluster
 
 

@@ -19,7 +19,8 @@ ASSIGNMENT = [[11, 12, 13], [12, 13, 14], [13, 14, 15], [14, 15, 16], [15, 16, 1
 
 @pytest.fixture(scope="module")
 def shared():
-    with KafkaCluster(6, 3, timeout=WAIT_S, config={"min.insync.replicas": 2}) as cluster:
+    config = {"min.insync.replicas": 2, "auto.leader.rebalance.enable": "false"}
+    with KafkaCluster(6, 3, timeout=WAIT_S, config=config) as cluster:
         cluster.create_topic("orders", assignment=ASSIGNMENT)
         yield cluster
 

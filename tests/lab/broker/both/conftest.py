@@ -17,6 +17,7 @@ from yakt.testing import KafkaCluster
 
 VERSION = "4.3.1"
 SETTINGS = {
+    "auto.leader.rebalance.enable": "false",  # The cluster may live until its periodic election.
     "broker.session.timeout.ms": "30000",
     "group.consumer.heartbeat.interval.ms": "500",
     "group.consumer.min.heartbeat.interval.ms": "500",
