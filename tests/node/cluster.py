@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from random import Random
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, ClassVar
 
 import attrs
 import trio
@@ -33,12 +33,14 @@ from yakt.raft import events
 from yakt.raft.core import KRAFT_VERSIONS, RaftConfig
 from yakt.raft.foreign_logs import ForeignLogsReport
 from yakt.raft.messages import Message
+from yakt.raft.quorum import CORRELATION_MAX
 from yakt.repair.attempt import Repair, Repaired
 from yakt.repair.sources import StoreSource, offer_of
 from yakt.storage.store import LogLimits, Store, open_store
 
 CLUSTER_ID = "dGVzdC1jbHVzdGVyLWlkLQ"
 SNAPSHOTS_ON_REQUEST = SimpleNamespace(snapshot_bytes=1 << 30, snapshot_interval_ms=1 << 40)
+REQUESTS_BEFORE_WRAP = 8
 TIMERS_MAX = 100_000
 """Timers that fire while a test lets time pass. More are a loop without end."""
 
@@ -117,6 +119,7 @@ class Node:
         )
 
     def _start(self, store: Store) -> None:
+        is_first_start = not hasattr(self, "driver")
         self.store = store
         self.driver = build_driver(
             self,
@@ -129,6 +132,8 @@ class Node:
             random=self.draw,
             endpoints=self.endpoints,
         )
+        if is_first_start:  # Later starts keep their random ids, so that responses from before them do not match.
+            self.driver.core.quorum.correlation = CORRELATION_MAX - REQUESTS_BEFORE_WRAP
         self.is_up = True
         self.driver.start()
         for other in self.cluster.up():
@@ -302,6 +307,8 @@ class PendingReply:
 class Cluster:
     """Messages between two nodes keep their order. `cut` has the links, each in one direction, that lose them."""
 
+    node_class: ClassVar[type[Node]] = Node
+
     size: int = 3
     first: int = 1
     """The lowest node id."""
@@ -328,7 +335,7 @@ class Cluster:
         else:
             self.clock = lambda: self.time
         for node_id in self.members:
-            self.nodes[node_id] = Node(self, node_id, Disk())
+            self.nodes[node_id] = self.node_class(self, node_id, Disk())
         for node in self.nodes.values():
             node.is_up = False
         for node in self.nodes.values():

@@ -8,6 +8,7 @@ from yakt.ids import NodeId, ReplicaKey, Uuid
 from yakt.peer import codec
 from yakt.peer.hello import check_hello, check_welcome, negotiate
 from yakt.peer.messages import Identity, Refusal, Welcome
+from yakt.raft.messages import PeerState
 
 
 def identity(node: int, protocol_min: int = 1, protocol_max: int = 1, *, cluster: str = "c") -> Identity:
@@ -96,3 +97,12 @@ def test_a_refusal_that_quotes_a_long_cluster_id_fits_into_its_frame() -> None:
     verdict = check_hello(ME, hello, None, has_place=True)
     assert "\n" not in verdict.message
     codec.encode_welcome(Welcome(refusal=verdict.refusal, message=verdict.message, identity=ME))
+
+
+@pytest.mark.parametrize(("voters", "disks"), [((1, -2), ()), ((1, 2), (ReplicaKey(-2, bytes(16)),))])
+def test_a_negative_voter_is_refused_in_both_directions(voters, disks):
+    """An empty node would store the id, and could not read that file at its next start."""
+    hello = attrs.evolve(identity(2), standing=PeerState(None, voters, -1, disks=disks))
+    assert check_hello(ME, hello, None, has_place=True).refusal is Refusal.NOT_A_MEMBER
+    with pytest.raises(RemoteProtocolError, match="it names -2 as a voter"):
+        check_welcome(ME, Welcome(protocol=1, identity=hello), NodeId(2))

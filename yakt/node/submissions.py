@@ -168,7 +168,7 @@ class Submissions:
         if self.access is None:
             return results
         image, access = self._present.image, self.access
-        return [access.shown(image, request, result) for request, result in zip(requests, results, strict=True)]
+        return [_shown(access, image, request, result) for request, result in zip(requests, results, strict=True)]
 
     def serve(self, group: ReadGroup) -> None:
         """Answer a group of queries from the image as it is now."""
@@ -224,6 +224,14 @@ class Submissions:
     def oldest_in_memory(self) -> int:
         """Changes from this offset on are in the image; older ones must be read from the log."""
         return self._present.image.recent_changes.start_offset
+
+
+def _shown(access: AccessRules, image: MetadataImage, request: Request, result: Result) -> Result:
+    """Filter one result. It may come from another node, and this runs in a turn, where an exception ends the node."""
+    try:
+        return access.shown(image, request, result)
+    except Exception as exc:
+        return failed_to_answer(exc, request.command)
 
 
 def _deliver(submission: Submission, results: Sequence[Result]) -> None:

@@ -60,8 +60,8 @@ def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, 
             Refusal.OWN_ID,
             f"node id {me.node_id} is this node's own: two nodes have the same id, or a node connects to itself",
         )
-    if hello.node_id < 0:
-        return refuse(Refusal.NOT_A_MEMBER, f"{hello.node_id} is not a valid node id: it must be 0 or more")
+    if (lowest_id := _lowest_id(hello)) < 0:
+        return refuse(Refusal.NOT_A_MEMBER, f"{lowest_id} is not a valid node id: it must be 0 or more")
     if is_stranger(me, hello):
         return refuse(Refusal.HISTORY, _OTHER_LINEAGE)
     if not has_place:
@@ -87,11 +87,20 @@ def check_welcome(me: Identity, welcome: Welcome, dialled: NodeId) -> int:
         raise RemoteProtocolError(f"it belongs to cluster {_quote(theirs.cluster_id)}, not {me.cluster_id!r}")
     if theirs.node_id != dialled:
         raise RemoteProtocolError(f"it is node {theirs.node_id}, not {dialled}: check the voters' addresses")
+    if (lowest_id := _lowest_id(theirs)) < 0:
+        raise RemoteProtocolError(f"it names {lowest_id} as a voter, but a node id must be 0 or more")
     if is_stranger(me, theirs):
         raise RemoteProtocolError(_OTHER_LINEAGE)
     if negotiate(me, theirs) != welcome.protocol:
         raise RemoteProtocolError(f"it chose protocol {welcome.protocol}, but {_disjoint(me, theirs)}")
     return welcome.protocol
+
+
+def _lowest_id(hello: Identity) -> NodeId:
+    """The lowest id of the sender and its voters. The receiver may store these, and cannot read negative ones back."""
+    if hello.standing is None:
+        return hello.node_id
+    return min([hello.node_id, *hello.standing.voters, *(disk.id for disk in hello.standing.disks)])
 
 
 def _disjoint(me: Identity, you: Identity) -> str:

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import cast
 
 import attrs
@@ -69,7 +70,8 @@ class ServerEnvironment:
         it."""
         addresses = self.links.addresses(node)
         if addresses is not None and addresses.kafka is not None:
-            return Address.parse(addresses.kafka)
+            with suppress(ValueError):  # Nothing has checked the text in the hello.
+                return Address.parse(addresses.kafka)
         return next((Address(point.host, point.port) for point in self.voters.endpoints(node)), None)
 
     def link_trouble(self, node: NodeId) -> str | None:

@@ -5,7 +5,8 @@ from collections.abc import Callable
 
 import attrs
 
-from yakt.ids import NodeId
+from yakt.errors import ReadError, RemoteProtocolError
+from yakt.ids import NodeId, Offset, OffsetAndEpoch
 from yakt.logger import logger
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.node.replica.driver import Driver
@@ -13,7 +14,8 @@ from yakt.node.service import NodeService
 from yakt.peer.messages import ForwardRequest, ForwardResponse, Identity
 from yakt.raft import events
 from yakt.raft.foreign_logs import ForeignLogsReport
-from yakt.raft.messages import Message
+from yakt.raft.messages import FetchResponse, Message
+from yakt.raft.roles import Follower
 from yakt.server import forwarded
 from yakt.server.registration import differences, peer_met_event, registration_of
 
@@ -73,7 +75,33 @@ class PeerEventHandler:
         self.service.node.leadership.link_lost(peer)
 
     def received(self, source: NodeId, message: Message, correlation: int) -> None:
+        if type(message) is FetchResponse and message.diverging is not None:
+            self._check_divergence(source, message.diverging, correlation)
         self.driver.take(events.Received(source, message, correlation))
+
+    def _check_divergence(self, source: NodeId, point: OffsetAndEpoch, correlation: int) -> None:
+        """Raise RemoteProtocolError if the leader would have this node truncate its log inside a batch.
+
+        The core does not know where batches start, and a truncation that the store refuses ends the node. Nodes copy
+        whole batches, so the two logs differ within one epoch, and removing the whole batch would only hide that.
+        """
+        quorum = self.driver.core.quorum
+        inflight = quorum.role.inflight if isinstance(quorum.role, Follower) else None
+        if inflight is None or (inflight.to, inflight.correlation) != (source, correlation):
+            return  # The core ignores a late response, which may be about an earlier log.
+        offset = quorum.log.find_truncation(point)
+        if not quorum.high_watermark <= offset < quorum.log.end_offset:
+            return  # The core truncates nothing.
+
+        try:
+            batch = self.driver.disk.read(offset, Offset(offset + 1), 1)[0]
+        except ReadError:
+            return  # The damage is this node's own, and the truncation may remove it.
+        if batch.base_offset != offset:
+            raise RemoteProtocolError(
+                f"it says that the logs diverge at offset {offset}, which is inside the batch that starts at "
+                f"{batch.base_offset} here; this node keeps its log, so compare both nodes' records with `yakt log`"
+            )
 
     def forwarded(self, source: NodeId, request: ForwardRequest, reply: Callable[[ForwardResponse], None]) -> None:
         forwarded.take_request(self.service, request, reply)
