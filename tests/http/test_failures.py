@@ -290,8 +290,8 @@ def test_a_follower_and_a_client_that_are_behind_the_log_get_the_whole_state(tmp
         assert (gone.status, gone.body["code"]) == (410, "OFFSET_COMPACTED")
         assert gone.body["oldest"] == late.get("/status").body["log_start"] > 1
         assert "other nodes may know more" in gone.body["detail"]
-        broker_id = late.lines("BROKER LIST")[0]["id"]
-        changes = late.get(f"/v1/brokers/{broker_id}/changes")
+        late.lines("BROKER REGISTER 11 host=b port=9092")
+        changes = late.get("/v1/brokers/11/changes")
         assert changes.status == 200
         assert changes.headers["yakt-note"] == late.lines("HISTORY topic/first")[-1]["note"]
         resumed = late.get("/v1/watch", headers={"Last-Event-ID": "1"})
