@@ -2,11 +2,14 @@
 
 import ssl
 import subprocess
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
-from yakt.net.certificates import principal_of, subject_of
+from yakt.net.certificates import expiry_of, principal_of, subject_of
+from yakt.net.chain import period_of
+from yakt.ops.certs import describe
 
 
 @pytest.fixture(scope="module")
@@ -54,3 +57,17 @@ def test_principals(key: Path, subject: str, name: str, common_name: str) -> Non
     assert subject_of(certificate) == name
     assert principal_of(certificate, "subject") == (f"User:{name}" if name else "")
     assert principal_of(certificate, "cn") == (f"User:{common_name}" if common_name else "")
+
+
+@pytest.mark.parametrize("year", [2038, 2049, 2050, 2107, 9999])
+def test_a_certificate_may_end_after_32_bit_seconds_and_two_digit_years(key, tmp_path, year):
+    wanted = datetime(year, 7, 1, tzinfo=UTC)
+    days = (wanted - datetime.now(UTC)).days
+    path = tmp_path / "a.pem"
+    command = ["openssl", "req", "-x509", "-key", key, "-subj", "/CN=a", "-days", str(days), "-out", path]
+    subprocess.run(command, check=True, capture_output=True)
+
+    expires_at = expiry_of(ssl.PEM_cert_to_DER_cert(path.read_text()))
+    assert expires_at == pytest.approx(wanted.timestamp(), abs=2 * 86400)
+    assert period_of(ssl._ssl._test_decode_cert(str(path)))[1] == expires_at
+    assert describe(path.read_text()).expires_at == expires_at

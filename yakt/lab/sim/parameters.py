@@ -105,6 +105,8 @@ class Parameters:
     # clock
     clock_skew: float = 0.0
     """Each node's clock runs faster or slower than real time by up to this share."""
+    has_long_uptime: bool = False
+    """Whether the clocks start after years, and not minutes. They then round differently, which reorders events."""
     # sizes
     fetch_batches: int = 50
     """The most batches in one Fetch response."""

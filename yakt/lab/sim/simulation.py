@@ -15,7 +15,7 @@ from yakt.lab.sim.core_node import CoreNode
 from yakt.lab.sim.faults import FaultInjector
 from yakt.lab.sim.lineages import Lineages
 from yakt.lab.sim.network import Network
-from yakt.lab.sim.node import SimulatedNode
+from yakt.lab.sim.node import UPTIME_S, SimulatedNode
 from yakt.lab.sim.operator import Operator
 from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.repairs import Repairs
@@ -98,7 +98,8 @@ class Simulation:
             node.on_step = self.aimed_faults.on_step if parameters.strikes else None
             node.network = self.network
             node.clock_rate = 1 + self.scheduler.random.uniform(-parameters.clock_skew, parameters.clock_skew)
-            node.clock_start = self.scheduler.random.uniform(0, 1000)
+            earliest, latest = (UPTIME_S - 10, UPTIME_S) if parameters.has_long_uptime else (0, 1000)
+            node.clock_start = self.scheduler.random.uniform(earliest, latest)
 
     def _node_crashed(self, node: SimulatedNode) -> None:
         self.faults.node_crashed(node)
