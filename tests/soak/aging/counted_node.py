@@ -31,7 +31,7 @@ LOWERED_LIMITS = {
     "yakt.wire.decoding._SECTIONS_MAX": 8,
     "yakt.wire.generated.SHOWN_MAX": 8,
     "yakt.wire.layouts.SIZES_MAX": 2,
-    "yakt.storage.snapshots.DELETE_DELAY_MS": 1000,
+    "yakt.storage.snapshots.DELETE_DELAY_MS": 1,
 }
 """Limits that no setting changes, and that the run would not reach. A cache that still fills up looks like a leak."""
 
