@@ -12,6 +12,7 @@ from yakt.logfiles.stretches import Break, scan
 from yakt.metadata import records
 from yakt.metadata.codec import decode_batch
 from yakt.metadata.demotion import DEMOTED
+from yakt.wire.no_ops import single_batches
 
 _MAX_TIMESTAMP = slice(14, 22)
 """Its place in the body of a batch."""
@@ -19,7 +20,8 @@ _MAX_TIMESTAMP = slice(14, 22)
 
 def read_batches(data: Path) -> list:
     with ExitStack() as closing:
-        return [one[-1] for one in scan(hold_files(data, closing).segments) if not isinstance(one, Break)]
+        found = (one[-1] for one in scan(hold_files(data, closing).segments) if not isinstance(one, Break))
+        return [batch for one in found for batch in single_batches(one)]
 
 
 def newest_metadata(logs: Iterable[Sequence]) -> Metadata:

@@ -15,18 +15,22 @@ from yakt.image.tables import Change
 from yakt.metadata.codec import decode_pieces, decode_values
 from yakt.metadata.records import Record
 from yakt.wire.batch import timestamp_ms
+from yakt.wire.no_ops import BatchOrRun, NoOpRun, single_batches
 
 PIECE_RECORDS = 250
 """How many records are loaded at a time: some milliseconds of work."""
 
 
-def replay(image: MetadataImage, batch: RecordBatch, end_offset: int | None = None) -> Sequence[Change]:
+def replay(image: MetadataImage, batch: BatchOrRun, end_offset: int | None = None) -> Sequence[Change]:
     """Apply the records of a batch from the end of `image` on, or only those below `end_offset`; returns what they
     changed. A snapshot may end within a batch. Raises CodecError and ReplayError, unless the image is lenient."""
     base_offset = batch.base_offset
     start = max(base_offset, image.end_offset)
     end = batch.end_offset if end_offset is None else min(end_offset, batch.end_offset)
     if end <= start:
+        return ()
+    if isinstance(batch, NoOpRun):
+        _replay_run(image, batch.between(start, end))
         return ()
     if batch.control:
         image.skip(end, batch.leader_epoch, batch.control)
@@ -41,6 +45,14 @@ def replay(image: MetadataImage, batch: RecordBatch, end_offset: int | None = No
         part = slice(start - base_offset, end - base_offset)
         records, values = records[part], values[part]
     return image.replay(start, batch.leader_epoch, timestamp_ms(batch.body), records, values)
+
+
+def _replay_run(image: MetadataImage, run: NoOpRun) -> None:
+    if image.transaction is None:
+        image.skip_no_ops(run.timestamps_ms(), run.end_offset, run.leader_epoch)
+    else:  # A transaction holds back each of its records.
+        for batch in single_batches(run):
+            replay(image, batch)
 
 
 class SnapshotImage:

@@ -26,6 +26,7 @@ from yakt.metadata.printable import printable
 from yakt.metadata.reasons import ReasonCode
 from yakt.metadata.tags import BackupTag, backup_tag_of
 from yakt.net import open_files
+from yakt.net.open_files import raise_limit
 from yakt.storage import format as fmt
 from yakt.storage.scan import Damage, walk
 
@@ -301,6 +302,7 @@ class _MissingError(UnreadableError):
 
 
 def _open(path: Path, closing: ExitStack) -> OpenFile:
+    raise_limit()  # Six weeks of hourly snapshots are more than the usual 1,024 open files.
     try:
         handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)  # a pipe of this name must not block
     except OSError as exc:

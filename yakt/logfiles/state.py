@@ -60,7 +60,9 @@ def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _s
     """
     files = hold_files(path, closing)
     size = sum(file.size for _, file in (*files.segments, *files.snapshots))
-    return _replay(files, HeldStore(files, closing, _counter(report, "checking the files", size)), report, lenient=True)
+    return _replay(
+        files, HeldStore(files, closing, progress_counter(report, "checking the files", size)), report, lenient=True
+    )
 
 
 class IncompleteLogError(LogFileError):
@@ -119,14 +121,14 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
     image = MetadataImage(lenient=lenient)
     if store.snapshots:
         snapshot_id, size = store.snapshots[-1]
-        file, count_bytes = dict(files.snapshots)[snapshot_id], _counter(report, "loading the snapshot", size)
+        file, count_bytes = dict(files.snapshots)[snapshot_id], progress_counter(report, "loading the snapshot", size)
         image = load_snapshot([file], snapshot_id, count_bytes, lenient=lenient).image
     elif files.formatted and not store.end_offset:
         image = load_snapshot(files.formatted, BOOTSTRAP_SNAPSHOT_ID, lenient=lenient).image
-    count_records = _counter(report, "replaying the log", store.end_offset - image.end_offset)
+    count_records = progress_counter(report, "replaying the log", store.end_offset - image.end_offset)
     try:
         while (start := Offset(image.end_offset)) < store.end_offset:
-            for batch in store.read(start, store.end_offset, 1 << 20):
+            for batch in store.read_runs(start, store.end_offset, 1 << 20):
                 from_log.replay(image, batch)
             count_records(image.end_offset - start)
     except (CodecError, ReplayError) as exc:
@@ -151,7 +153,8 @@ def _dated(finding: FileFinding, files: HeldFiles, image: MetadataImage) -> File
     return replace(finding, text=text)
 
 
-def _counter(report: Report, what: str, total: int) -> Callable[[int], None]:
+def progress_counter(report: Report, what: str, total: int) -> Callable[[int], None]:
+    """A function that adds to the work that is done, and reports the sum as a fraction of `total`."""
     done = 0
 
     def count(more: int) -> None:

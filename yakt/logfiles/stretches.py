@@ -1,17 +1,20 @@
-"""Defines what is intact in a log (`scan`), and finds its *stretches*: runs of batches with none corrupt or missing."""
+"""Defines what is intact in a log (`scan`), and finds its *stretches*: batches with none corrupt or missing between."""
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 
 import attrs
+import google_crc32c
 import msgspec
 
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.errors import CodecError, StorageError
-from yakt.ids import Offset, OffsetAndEpoch
+from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.logfiles.files import OpenFile
-from yakt.storage.scan import Damage, next_valid_batch, walk
+from yakt.storage.scan import Damage, next_valid_batch, walk_runs
+from yakt.wire import no_ops
 from yakt.wire.batch import read_batch
+from yakt.wire.no_ops import BatchOrRun, NoOpRun
 
 BLOCK_BYTES = 16 * 1024
 """Approximately how many bytes are read to find one batch."""
@@ -30,6 +33,18 @@ class _Block(msgspec.Struct, gc=False):
     position: int
     size: int = 0
     data: bytes | None = None
+    run: tuple[Epoch, int] | None = None
+    """If the block is one run of NoOps, its epoch and the CRC of all its bytes. Such a block may be larger."""
+
+    def read_run(self, epoch: Epoch, crc: int) -> NoOpRun:
+        """The whole run. Comparing one CRC takes a tenth of the time of checking the run again."""
+        data = self.data or self.file.read(self.position, self.size)
+        if google_crc32c.value(data) != crc:
+            raise self.changed()
+        return NoOpRun(self.base_offset, epoch, data)
+
+    def changed(self) -> StorageError:
+        return StorageError(f"{self.file.path}: the file has changed since it was opened: open it again")
 
 
 @attrs.define(eq=False)
@@ -44,11 +59,12 @@ class Stretch:
     """The last LeaderChange record."""
     _blocks: list[_Block] = attrs.Factory(list)
 
-    def add(self, file: OpenFile, position: int, batch: RecordBatch) -> None:
+    def add(self, file: OpenFile, position: int, batch: BatchOrRun) -> None:
         """Record the next batch, which is at this position."""
         block = self._blocks[-1] if self._blocks else None
-        if block is None or block.size >= BLOCK_BYTES or block.file is not file:
-            block = _Block(batch.base_offset, file, position)
+        run = (batch.leader_epoch, google_crc32c.value(batch.data)) if isinstance(batch, NoOpRun) else None
+        if block is None or run or block.run or block.size >= BLOCK_BYTES or block.file is not file:
+            block = _Block(batch.base_offset, file, position, run=run)
             self._blocks.append(block)
         block.size += batch.size
         self.end_offset, self.epoch = batch.end_offset, batch.leader_epoch
@@ -66,8 +82,12 @@ class Stretch:
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> list[RecordBatch]:
         """As `Store.read`. Raises StorageError if the file has changed since it was opened."""
-        assert self.start_offset <= start_offset < self.end_offset, f"offset {start_offset} is not in the log"
-        block = self._blocks[bisect_right(self._blocks, start_offset, key=lambda one: one.base_offset) - 1]
+        block = self._block_at(start_offset)
+        if block.run:
+            count_max = min(end_offset - start_offset, min(max_bytes, BLOCK_BYTES) // no_ops.SIZE)
+            run = block.read_run(*block.run).between(start_offset, start_offset + max(1, count_max))
+            return list(no_ops.single_batches(run))
+
         data = block.data or block.file.read(block.position, block.size)
         found: list[RecordBatch] = []
         position, offset = 0, block.base_offset
@@ -77,7 +97,7 @@ class Stretch:
             except CodecError:
                 batch = None
             if batch is None or batch.base_offset != offset:
-                raise StorageError(f"{block.file.path}: the file has changed since it was opened: open it again")
+                raise block.changed()
             position, offset = position + batch.size, batch.end_offset
             if offset > start_offset:
                 max_bytes -= batch.size
@@ -85,6 +105,17 @@ class Stretch:
                     break
                 found.append(batch)
         return found
+
+    def read_runs(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[BatchOrRun]:
+        """As `Store.read_runs`. Raises like `read`."""
+        block = self._block_at(start_offset)
+        if block.run:
+            return [block.read_run(*block.run).between(start_offset, end_offset)]
+        return self.read(start_offset, end_offset, max_bytes)
+
+    def _block_at(self, offset: Offset) -> _Block:
+        assert self.start_offset <= offset < self.end_offset, f"offset {offset} is not in the log"
+        return self._blocks[bisect_right(self._blocks, offset, key=lambda block: block.base_offset) - 1]
 
     def follows(self, snapshot_id: OffsetAndEpoch) -> bool:
         """Whether this stretch has the records after a snapshot, or ends with it."""
@@ -108,8 +139,8 @@ class Break:
     is_unfinished: bool = False
 
 
-def scan(segments: Sequence[tuple[Offset, OpenFile]]) -> Iterator[tuple[OpenFile, int, RecordBatch] | Break]:
-    """Each intact batch with its file and position, and each place where one is damaged or missing."""
+def scan(segments: Sequence[tuple[Offset, OpenFile]]) -> Iterator[tuple[OpenFile, int, BatchOrRun] | Break]:
+    """Each intact batch or run of NoOps with its file and position, and each place where one is damaged or missing."""
     end_offset, last, is_broken = segments[0][0] if segments else Offset(0), None, False
     for base_offset, file in segments:
         if base_offset != end_offset and not is_broken:
@@ -120,7 +151,7 @@ def scan(segments: Sequence[tuple[Offset, OpenFile]]) -> Iterator[tuple[OpenFile
         start: int | None = 0
         while start is not None:
             try:
-                for position, batch in walk(file, start):
+                for position, batch in walk_runs(file, start):
                     if last is None or batch.base_offset != end_offset or batch.leader_epoch != last.leader_epoch:
                         _check(batch, position, last, batch.base_offset if is_broken else end_offset)
                     end_offset, last, is_broken = batch.end_offset, batch, False
@@ -133,7 +164,7 @@ def scan(segments: Sequence[tuple[Offset, OpenFile]]) -> Iterator[tuple[OpenFile
                 yield Break(end_offset, reason, is_last, is_last and damage.incomplete)
 
 
-def _check(batch: RecordBatch, position: int, last: RecordBatch | None, next_offset: int) -> None:
+def _check(batch: BatchOrRun, position: int, last: BatchOrRun | None, next_offset: int) -> None:
     """Raise Damage unless the offset and the epoch of a batch make sense. The CRC covers neither of them."""
     if batch.base_offset != next_offset:
         raise _Misplaced(position, f"a batch has offset {batch.base_offset}, but the next offset is {next_offset}")

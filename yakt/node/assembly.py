@@ -37,6 +37,7 @@ from yakt.node.snapshots import Snapshots, SnapshotSettings
 from yakt.node.timer import Timer
 from yakt.past.history import History
 from yakt.raft.core import ElectionState, LogState, RaftConfig, RaftCore
+from yakt.storage.progress import StartProgress
 from yakt.storage.store import Recovered, Store
 from yakt.wire.batch import seal_control
 
@@ -104,8 +105,9 @@ def build_driver(
 
     image = MetadataImage(lenient=lenient)
     if recovered.snapshots:
-        newest = recovered.snapshots[-1][0]
-        image = load_image(newest, disk.snapshot_batches(newest), lenient=lenient)
+        newest, size = recovered.snapshots[-1]
+        batches = StartProgress("loading the snapshot", size).count_bytes(disk.snapshot_batches(newest))
+        image = load_image(newest, batches, lenient=lenient)
     loader = Loader(image, disk, make_active)
     if not lenient:
         loader.check_log(recovered.end_offset)

@@ -7,6 +7,7 @@ A view by itself is no part of the quorum that writes the log, and takes no writ
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 from functools import partial
 from math import inf
 
@@ -98,6 +99,15 @@ class LogView(ABC):
         if refusals:
             assert isinstance(refusals[0], RefusedError)
             raise refusals[0]
+
+    def time_limit(self, options: Options) -> AbstractContextManager[trio.CancelScope]:
+        """The scope in which a request that takes long is answered."""
+        return trio.move_on_after(options.timeout_ms / 1000)
+
+    @property
+    def lacks_leader(self) -> bool:
+        """Whether requests may be waiting because no leader is known."""
+        return self.leader_id is None
 
     @property
     def link_delay_s(self) -> float:

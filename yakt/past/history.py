@@ -39,6 +39,7 @@ from yakt.past.service_store import ServiceStore
 from yakt.queries.selection import Selection
 from yakt.storage.store import Store
 from yakt.wire.batch import timestamp_ms
+from yakt.wire.no_ops import NoOpRun
 
 PIECE_CHANGES = 20_000
 """How many changes are read for a watcher before another reader may go on."""
@@ -282,7 +283,7 @@ class History:
             return
         async with self._turn:
             reader = await self._reader()
-            if since >= self.start_offset and reader.index.is_without_changes(since, end_offset):
+            if since >= self.start_offset and await reader.is_without_changes(since, end_offset):
                 return
             batch_end = reader.batch_at(end_offset - 1).end_offset
             stop = batch_end if for_words else end_offset
@@ -403,8 +404,12 @@ class History:
         while image.end_offset < end_offset:
             if image.end_offset < self.start_offset:  # trimmed meanwhile, or before this reader had its turn
                 raise self.compacted("since")
-            for batch in self._store.read(Offset(image.end_offset), self.end_offset, READ_BYTES):
-                if batch.base_offset >= end_offset or (whole and batch.end_offset > end_offset):
+            for batch in self._store.read_runs(Offset(image.end_offset), Offset(end_offset), READ_BYTES):
+                if isinstance(batch, NoOpRun):
+                    from_log.replay(image, batch)
+                    await budget.wait(budget.BULK)
+                    continue
+                if whole and batch.end_offset > end_offset:
                     return
                 if batch.control:
                     image.skip(batch.end_offset, batch.leader_epoch, batch.control)

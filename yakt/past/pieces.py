@@ -1,6 +1,5 @@
 """Cuts batches into the pieces that the index lists, and decodes as little as it can for that. Knows no store."""
 
-import re
 import struct
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -9,11 +8,12 @@ import msgspec
 
 from yakt.batch import RecordBatch
 from yakt.errors import CodecError
-from yakt.metadata.codec import decode, decode_piece, encode
-from yakt.metadata.records import NoOpRecord, Record
+from yakt.metadata.codec import decode, decode_piece
+from yakt.metadata.records import Record
 from yakt.metadata.tags import ORIGIN, OriginReader, origin_tag_of
 from yakt.queries.selection import Key, digest, keys_of
 from yakt.wire import batch as wire
+from yakt.wire.no_ops import is_no_op
 from yakt.wire.varint import encode_uvarint
 
 PIECE_RECORDS = 250
@@ -22,13 +22,6 @@ _OF_PARTITION = (b"\x01\x03", b"\x01\x05")
 """How a PartitionRecord and a PartitionChangeRecord start. Their only key, the id of the topic, is at `_TOPIC_ID`."""
 _TOPIC_ID = slice(7, 23)
 _ORIGIN = encode_uvarint(ORIGIN)
-_NO_OP = wire.encode(RecordBatch(0, 0, 1, *wire.seal([encode(NoOpRecord())], 0)))  # type: ignore[arg-type]
-NO_OP_SIZE = len(_NO_OP)
-_NO_OP_END = _NO_OP[43:]
-_NO_OPS = re.compile(
-    b"(?:.{8}%s.{4}\x02.{4}%s.{16}%s)*+" % tuple(map(re.escape, (_NO_OP[8:12], _NO_OP[21:27], _NO_OP_END))), re.DOTALL
-)
-"""Batches of one NoOp without tags. They differ only in offset, epoch, checksum and timestamps."""
 
 
 class Piece(msgspec.Struct, array_like=True, gc=False):
@@ -76,16 +69,10 @@ class Piece(msgspec.Struct, array_like=True, gc=False):
         self.digests = _packed(set(_unpacked(self.digests)))
 
 
-def count_no_ops(data: bytes) -> int:
-    """How many batches at the start of these bytes of a log have nothing but a NoOp: all of an idle cluster's."""
-    found = _NO_OPS.match(data)
-    return 0 if found is None else found.end() // NO_OP_SIZE
-
-
 def cut(batch: RecordBatch, base_offset: int, *, lenient: bool) -> Iterator[Piece]:
     """The pieces of a batch, also those without a key. Raises CodecError, unless it is `lenient`."""
     body, count, position, origin = batch.body, batch.count, wire.RECORDS_START, None
-    if batch.control or (batch.size == NO_OP_SIZE and body.endswith(_NO_OP_END)):
+    if batch.control or is_no_op(batch):
         return
     for start in range(0, count, PIECE_RECORDS):
         end = min(start + PIECE_RECORDS, count)

@@ -21,6 +21,7 @@ from yakt.past.pieces import Piece, keys_in
 from yakt.past.service_store import ServiceStore
 from yakt.queries.selection import EVERYTHING, Key, Selection
 from yakt.wire.batch import timestamp_ms
+from yakt.wire.no_ops import BatchOrRun, single_batches
 
 KEYS_MAX = 5000
 """With more keys than this, it is less work to replay everything."""
@@ -129,17 +130,22 @@ class SelectedReader:
                 await budget.wait(budget.BULK)
         return keys
 
+    async def is_without_changes(self, since: int, end_offset: int) -> bool:
+        """Whether `[since, end_offset)` is known to change nothing, so that no snapshot has to be loaded for it."""
+        return await self.index.is_without_changes(self.batch_at(since).base_offset, end_offset)
+
     def batch_at(self, offset: int) -> RecordBatch:
         """The batch of the log that has this offset."""
-        return self._read(offset, offset + 1)[0]
+        return next(single_batches(self._read(offset, offset + 1)[0]))
 
-    def _read(self, start: int, end: int) -> Sequence[RecordBatch]:
+    def _read(self, start: int, end: int) -> Sequence[BatchOrRun]:
         if start < self.store.start_offset:
             raise errors.offset_compacted(self.store.start_offset)
         if self._batch is not None and self._batch.base_offset <= start < self._batch.end_offset:
             return (self._batch,)
-        batches = self.store.read(Offset(start), Offset(end), READ_BYTES)
-        self._batch = batches[-1]
+        batches = self.store.read_runs(Offset(start), Offset(end), READ_BYTES)
+        if isinstance(batches[-1], RecordBatch):
+            self._batch = batches[-1]
         return batches
 
     def _records(self, piece: Piece, start: int, end: int) -> Iterator[tuple[RecordBatch, int, list[Record]]]:
@@ -150,7 +156,7 @@ class SelectedReader:
         while at < end:
             for batch in self._read(at, end):
                 stop = min(end, batch.end_offset)
-                if not batch.control:
+                if isinstance(batch, RecordBatch) and not batch.control:
                     first, last = at - batch.base_offset, stop - batch.base_offset
                     yield batch, at, decode_piece(batch.body, first, last, piece.position, lenient=self.is_lenient)[0]
                 at = stop

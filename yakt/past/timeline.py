@@ -90,8 +90,8 @@ class Timeline:
             end = min(start + STRIDE_RECORDS, end_offset)
             for first, last in await self._history.ranges_with_changes(start, end):
                 while (first := max(first, self._end_offset, self._store.start_offset)) < last:
-                    for batch in self._store.read(Offset(first), Offset(last), READ_BYTES):
-                        if not batch.control:
+                    for batch in self._store.read_runs(Offset(first), Offset(last), READ_BYTES):
+                        if isinstance(batch, RecordBatch) and not batch.control:
                             await self._mark(batch)
                         self._end_offset = batch.end_offset
             self._end_offset = max(self._end_offset, end)

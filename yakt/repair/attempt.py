@@ -3,11 +3,11 @@
 import errno
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
+from itertools import chain
 
 import attrs
 from msgspec.structs import replace
 
-from yakt.batch import RecordBatch
 from yakt.errors import StorageError
 from yakt.ids import NodeId, Offset, OffsetAndEpoch
 from yakt.repair import exchange, own_outline
@@ -19,6 +19,7 @@ from yakt.repair.sources import RemainsSource
 from yakt.repair.staging import SPARE_BYTES, NoRoomError, Staging
 from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk, FileSystem
+from yakt.wire.no_ops import BatchOrRun, single_batches
 
 
 @attrs.frozen
@@ -108,14 +109,15 @@ class Repair:
         if (outline := own_outline.tail_outline(remains)) is not None:
             supplies = supplies_for(self.identity.key.id, outline, offers)
             with suppress(_UndeliveredError):
-                tail = self._batches(outline, supplies, remains.segments[-1].end, outline.end)
+                found = self._batches(outline, supplies, remains.segments[-1].end, outline.end)
+                tail = chain.from_iterable(map(single_batches, found))
                 if (end := own_outline.refilled_end(remains, tail)) is not None:
                     return end
         return own_outline.certain_end(remains, is_alone=self.is_alone)
 
     def _batches(
         self, outline: Outline, supplies: Mapping[NodeId, Sequence[Span]], offset: Offset, end: Offset
-    ) -> Iterator[RecordBatch]:
+    ) -> Iterator[BatchOrRun]:
         """The batches `[offset, end)` of the outline, each from the first node that delivers it."""
         me = self.identity.key.id
         while offset < end and (wanted := outline.span_at(offset)) is not None:
@@ -123,7 +125,7 @@ class Repair:
             until = min([end, *(span.start for span in supplies.get(me, ()) if span.start > offset)])
             for node, spans in supplies.items():
                 span = span_at(spans, offset)
-                for batch in () if span is None else self._sources[node].batches(offset, min(span.end, until)):
+                for batch in () if span is None else self._read(node, outline, offset, min(span.end, until)):
                     if batch.end_offset > until or not outline.accepts(batch, offset):
                         break
                     yield batch
@@ -134,6 +136,16 @@ class Repair:
                     break
             else:
                 raise _UndeliveredError(OffsetAndEpoch(wanted.epoch, offset))
+
+    def _read(self, node: NodeId, outline: Outline, start: Offset, end: Offset) -> Iterator[BatchOrRun]:
+        """Batches of one node. Most of a damaged segment is intact, and its NoOps are copied as runs."""
+        source = self._sources[node]
+        if not isinstance(source, RemainsSource):
+            yield from source.batches(start, end)
+            return
+        for found in source.batches_and_runs(start, end):
+            # The outline may accept the first batches of a run that it refuses as a whole.
+            yield from (found,) if outline.accepts(found, found.base_offset) else single_batches(found)
 
     def _snapshot_parts(self, download: Download) -> Iterator[bytes]:
         position, source = 0, self._sources[download.node]

@@ -8,6 +8,7 @@ import msgspec
 
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
+from yakt.wire.no_ops import BatchOrRun, NoOpRun
 
 CHUNK_BYTES = 1 << 20
 """How much is read, sent or written at a time. A single batch may be larger."""
@@ -95,17 +96,23 @@ class Outline(msgspec.Struct, frozen=True, kw_only=True):
         span = self.span_at(point.offset - 1)
         return span is not None and span.epoch == point.epoch
 
-    def accepts(self, batch: RecordBatch, offset: Offset) -> bool:
+    def accepts(self, batch: BatchOrRun, offset: Offset) -> bool:
         """Whether `batch`, whose CRC is valid, is the one that this log has at `offset`."""
         span = self.span_at(offset)
         if span is None or (batch.base_offset, batch.leader_epoch) != (offset, span.epoch):
             return False
         # A log that was trimmed may start in the middle of an epoch.
         is_in_place = opens_epoch(batch) == (offset == span.start) or offset == self.start > 0
-        return is_in_place and batch.end_offset <= span.end and self.required_crcs.get(offset, batch.crc) == batch.crc
+        return is_in_place and batch.end_offset <= span.end and self._has_required_crcs(batch)
+
+    def _has_required_crcs(self, batch: BatchOrRun) -> bool:
+        if isinstance(batch, NoOpRun):
+            inside = (offset for offset in self.required_crcs if batch.base_offset <= offset < batch.end_offset)
+            return all(self._has_required_crcs(batch.batch_at(offset)) for offset in inside)
+        return self.required_crcs.get(batch.base_offset, batch.crc) == batch.crc
 
 
-def opens_epoch(batch: RecordBatch) -> bool:
+def opens_epoch(batch: BatchOrRun) -> bool:
     """Whether the batch is the first of its epoch."""
     return bool(batch.control) and isinstance(batch.control[0], LeaderChange)
 

@@ -16,8 +16,9 @@ from yakt.repair.own_outline import confirmed_extents
 from yakt.repair.remains import Remains
 from yakt.storage import format as fmt
 from yakt.storage.disk import FileSystem
-from yakt.storage.scan import Damage, walk
+from yakt.storage.scan import Damage, walk_runs
 from yakt.storage.store import Store
+from yakt.wire.no_ops import BatchOrRun, NoOpRun, single_batches
 
 
 class RemainsSource:
@@ -27,17 +28,22 @@ class RemainsSource:
         self._files, self._extents, self._snapshots = files, confirmed_extents(remains), remains.snapshots
 
     def batches(self, start: Offset, end: Offset) -> Sequence[RecordBatch]:
+        return [batch for found in self.batches_and_runs(start, end) for batch in single_batches(found)]
+
+    def batches_and_runs(self, start: Offset, end: Offset) -> Sequence[BatchOrRun]:
+        """As `batches`, but with runs in place of most NoOps."""
         index = bisect_right(self._extents, start, key=lambda extent: extent.start) - 1
         if index < 0:
             return ()
-        extent, found = self._extents[index], []
+        extent, found = self._extents[index], list[BatchOrRun]()
         offset, name = extent.start, fmt.segment_name(extent.segment)
         with suppress(Damage, StorageError), closing(DamagedFile(self._files, name)) as file:
-            for _, batch in walk(file, extent.position):
+            for _, batch in walk_runs(file, extent.position):
                 if offset >= min(end, extent.end) or (batch.base_offset, batch.leader_epoch) != (offset, extent.epoch):
                     break
-                if offset >= start:
-                    found.append(batch)
+                wanted = batch.between(start, min(end, extent.end)) if isinstance(batch, NoOpRun) else batch
+                if wanted.base_offset >= start and wanted.count:
+                    found.append(wanted)
                 offset = batch.end_offset
         return found
 

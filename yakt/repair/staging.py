@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Collection, Iterable
 
-from yakt.batch import RecordBatch
 from yakt.errors import StorageError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.repair.exchange import STAGED
@@ -12,6 +11,7 @@ from yakt.storage.disk import FailStopDisk, File, FileSystem
 from yakt.storage.room import FREE_BYTES_MIN
 from yakt.storage.snapshots import check_whole
 from yakt.wire import batch as wire
+from yakt.wire.no_ops import BatchOrRun, NoOpRun, single_batches
 
 SPARE_BYTES = 2 * FREE_BYTES_MIN
 SPARE_INODES = 4
@@ -65,15 +65,22 @@ class Staging:
         self._disk.restrict(file.name, 0o400)
         return True
 
-    def write_segments(self, batches: Iterable[RecordBatch], segment_bytes: int, old_bases: Collection[Offset]) -> None:
+    def write_segments(self, batches: Iterable[BatchOrRun], segment_bytes: int, old_bases: Collection[Offset]) -> None:
         """Stage consecutive batches. A new segment starts where one is full, and where one started in the old log."""
         size = 0
-        for batch in batches:
-            if not size or size + batch.size > segment_bytes or batch.base_offset in old_bases:
-                self._begin(fmt.segment_name(batch.base_offset))
-                size = 0
-            self._add(wire.encode(batch))
-            size += batch.size
+        for found in batches:
+            if isinstance(found, NoOpRun) and 0 < size <= segment_bytes - found.size:
+                has_old_base = any(found.base_offset <= base < found.end_offset for base in old_bases)
+                if not has_old_base:
+                    self._add(found.data)
+                    size += found.size
+                    continue
+            for batch in single_batches(found):
+                if not size or size + batch.size > segment_bytes or batch.base_offset in old_bases:
+                    self._begin(fmt.segment_name(batch.base_offset))
+                    size = 0
+                self._add(wire.encode(batch))
+                size += batch.size
 
     def finish(self) -> None:
         """Make all files and their names durable."""

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import TypeVar
 
-from yakt.batch import HEAD_SIZE, LeaderChange, RecordBatch, SnapshotHeader, Voters
+from yakt.batch import HEAD_SIZE, LeaderChange, SnapshotHeader, Voters
 from yakt.errors import CodecError, StorageError
 from yakt.ids import ZERO_UUID, Epoch, Offset, OffsetAndEpoch
 from yakt.repair.damaged_file import DamagedFile
@@ -12,9 +12,10 @@ from yakt.repair.outline import CHUNK_BYTES, opens_epoch
 from yakt.repair.remains import Extent, Remains, SegmentRemains
 from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk, FileSystem
-from yakt.storage.scan import HEADER_SIZE, Damage, next_valid_batch, read_headers, walk
+from yakt.storage.scan import HEADER_SIZE, Damage, next_valid_batch, read_headers, walk_runs
 from yakt.storage.snapshots import checked_batches
 from yakt.wire import batch as wire
+from yakt.wire.no_ops import BatchOrRun, NoOpRun, single_batches
 
 _T = TypeVar("_T")
 
@@ -91,8 +92,8 @@ class _Survey:
         """
         segment = SegmentRemains(base, file.size if file.is_size_known else None)
         boundary: tuple[int, int] = (0, base)
-        unconfirmed: tuple[int, RecordBatch] | None = None
-        for position, batch in _valid_batches(file):
+        unconfirmed: tuple[int, BatchOrRun] | None = None
+        for position, batch in _split_doubtful_runs(_valid_batches(file), segment, next_base):
             start, end = (position, batch.base_offset), (position + batch.size, batch.end_offset)
             if start == boundary and unconfirmed is not None:
                 self._take(segment, *unconfirmed, next_base)
@@ -109,14 +110,14 @@ class _Survey:
         segment.has_read_error = file.has_read_error
         return segment
 
-    def _is_only_batch_after_snapshot(self, batch: RecordBatch) -> bool:
+    def _is_only_batch_after_snapshot(self, batch: BatchOrRun) -> bool:
         """Whether a snapshot confirms where this batch starts, and the stored high watermark where it ends."""
         names = self._disk.list(fmt.LOG_DIRECTORY)
         starts = {found.offset for name in names if (found := fmt.parse_snapshot_name(name)) is not None}
         end = OffsetAndEpoch(batch.leader_epoch, batch.end_offset)
         return batch.base_offset in starts and end == self._remains.high_watermark
 
-    def _take(self, segment: SegmentRemains, position: int, batch: RecordBatch, next_base: Offset | None) -> None:
+    def _take(self, segment: SegmentRemains, position: int, batch: BatchOrRun, next_base: Offset | None) -> None:
         self._remains.highest_offset = max(self._remains.highest_offset, batch.end_offset)
         if batch.base_offset < segment.end or (next_base is not None and batch.end_offset > next_base):
             return  # The disk has written a block to the wrong place.
@@ -133,15 +134,38 @@ class _Survey:
             self._remains.voters, self._remains.voters_offset = record, offset
 
 
-def _valid_batches(file: DamagedFile) -> Iterator[tuple[int, RecordBatch]]:
+def _valid_batches(file: DamagedFile) -> Iterator[tuple[int, BatchOrRun]]:
     """All batches with a valid CRC and their positions, including those after a damaged place."""
     position: int | None = 0
     while position is not None:
         try:
-            yield from walk(file, position)
+            yield from walk_runs(file, position)
             return
         except Damage as damage:
             position = next_valid_batch(file, damage.position, Offset(-1))
+
+
+def _split_doubtful_runs(
+    batches: Iterator[tuple[int, BatchOrRun]], segment: SegmentRemains, next_base: Offset | None
+) -> Iterator[tuple[int, BatchOrRun]]:
+    """Pass on a run of NoOps as a whole only if it continues the last extent, which the caller extends meanwhile.
+
+    Next to damage, each batch has to be confirmed by its neighbours.
+    """
+    for position, found in batches:
+        is_inside = next_base is None or found.end_offset <= next_base
+        if not isinstance(found, NoOpRun) or (is_inside and _continues_last_extent(segment, position, found)):
+            yield position, found
+        else:
+            yield from ((position + index * batch.size, batch) for index, batch in enumerate(single_batches(found)))
+
+
+def _continues_last_extent(segment: SegmentRemains, position: int, batch: BatchOrRun) -> bool:
+    if not segment.extents or opens_epoch(batch):
+        return False
+    last = segment.extents[-1]
+    is_adjacent = last.position + last.size == position and last.end == batch.base_offset
+    return is_adjacent and last.epoch == batch.leader_epoch
 
 
 def _after_damaged_batch(file: DamagedFile, segment: SegmentRemains) -> tuple[int, int] | None:
@@ -155,17 +179,15 @@ def _after_damaged_batch(file: DamagedFile, segment: SegmentRemains) -> tuple[in
     return None
 
 
-def _add_batch(segment: SegmentRemains, position: int, batch: RecordBatch) -> Extent:
+def _add_batch(segment: SegmentRemains, position: int, batch: BatchOrRun) -> Extent:
     """Add a batch to the last extent or to a new one, and return that extent."""
-    continues = False
-    if segment.extents and not opens_epoch(batch):
+    continues = _continues_last_extent(segment, position, batch)
+    if continues:
         last = segment.extents[-1]
-        is_adjacent = last.position + last.size == position and last.end == batch.base_offset
-        if continues := is_adjacent and last.epoch == batch.leader_epoch:
-            last.is_epoch_confirmed = True
-            if last.size + batch.size <= CHUNK_BYTES:
-                last.size, last.end = last.size + batch.size, batch.end_offset
-                return last
+        last.is_epoch_confirmed = True
+        if last.size + batch.size <= CHUNK_BYTES:
+            last.size, last.end = last.size + batch.size, batch.end_offset
+            return last
     extent = Extent(
         segment=segment.base,
         position=position,
@@ -173,7 +195,7 @@ def _add_batch(segment: SegmentRemains, position: int, batch: RecordBatch) -> Ex
         start=batch.base_offset,
         end=batch.end_offset,
         epoch=batch.leader_epoch,
-        first_crc=batch.crc,
+        first_crc=next(single_batches(batch)).crc,
         opens_epoch=opens_epoch(batch),
         is_epoch_confirmed=continues,
     )

@@ -8,6 +8,7 @@ from contextlib import ExitStack, suppress
 from itertools import islice
 from pathlib import Path
 
+from yakt.batch import RecordBatch
 from yakt.errors import CodecError, StorageError
 from yakt.image.unsupported_features import obstacles_to_moving
 from yakt.logfiles.files import UnreadableError
@@ -53,5 +54,6 @@ def _records(files: HeldFiles) -> Iterator[Record]:
     for found in scan(files.segments_from(start_offset)):
         if isinstance(found, Break):
             return
-        if not (batch := found[2]).control and batch.end_offset > start_offset:
+        batch = found[2]
+        if isinstance(batch, RecordBatch) and not batch.control and batch.end_offset > start_offset:
             yield from decode_values(batch.body)[0]

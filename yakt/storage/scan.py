@@ -2,9 +2,9 @@
 
 import struct
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeVar
 
 import google_crc32c
 
@@ -12,6 +12,8 @@ from yakt.batch import HEAD_SIZE, RecordBatch
 from yakt.errors import CodecError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.wire import batch as wire
+from yakt.wire import no_ops
+from yakt.wire.no_ops import BatchOrRun
 
 _HEADER = struct.Struct(">qiiBIhi")
 _COUNT = struct.Struct(">i")
@@ -24,6 +26,7 @@ _NO_PRODUCER = b"\xff" * 14
 """The fields producerId, producerEpoch and baseSequence, which have these values in all batches of a metadata log."""
 _NO_PRODUCER_AT = 43
 _OFFSET = attrgetter("offset")
+_Found = TypeVar("_Found", bound=BatchOrRun)
 
 
 class Damage(Exception):  # noqa: N818 - not an error by itself
@@ -76,11 +79,22 @@ def walk(file: Readable, position: int = 0) -> Iterator[tuple[int, RecordBatch]]
 
     The CRC does not cover base offset and leader epoch. The caller must check them.
     """
+    return _walk(file, position, WINDOW, lambda batch, _window, _at: batch)
+
+
+def walk_runs(file: Readable, position: int = 0) -> Iterator[tuple[int, BatchOrRun]]:
+    """As `walk`, but with runs in place of most NoOps. The caller must check base offset and epoch of each run."""
+    return _walk(file, position, no_ops.READ_BYTES, no_ops.run_from)
+
+
+def _walk(
+    file: Readable, position: int, window_size: int, extend: Callable[[RecordBatch, bytes, int], _Found]
+) -> Iterator[tuple[int, _Found]]:
     window, window_at = b"", position
     while position < file.size:
         at = position - window_at
         if len(window) - at < HEADER_SIZE:
-            window, window_at, at = file.read(position, WINDOW), position, 0
+            window, window_at, at = file.read(position, window_size), position, 0
         if len(window) < HEADER_SIZE:
             raise Damage(position, f"{len(window)} bytes, fewer than the header of a batch", incomplete=True)
         size = wire.LENGTH_END + int.from_bytes(window[at + 8 : at + wire.LENGTH_END], "big", signed=True)
@@ -91,15 +105,32 @@ def walk(file: Readable, position: int = 0) -> Iterator[tuple[int, RecordBatch]]
             zeros = _only_zeros(file, position)
             raise Damage(position, "only zeros" if zeros else f"a batch cannot have {size} bytes", incomplete=zeros)
         if len(window) - at < size:
-            window, window_at, at = file.read(position, max(size + HEADER_SIZE, WINDOW)), position, 0
+            window, window_at, at = file.read(position, max(size + HEADER_SIZE, window_size)), position, 0
         try:
             batch = wire.read_batch(window, at, data_position=window_at)
         except CodecError as exc:
             raise Damage(position, exc.reason if exc.position == position else str(exc)) from None
         if batch is None:
             raise Damage(position, "the file has become shorter", incomplete=True)
-        yield position, batch
-        position += size
+        found = extend(batch, window, at)
+        yield position, found
+        position += found.size
+
+
+def count_no_ops(data: bytes, position: int, base_offset: int, end_offset: int) -> int:
+    """How many intact NoOps of one epoch form a run at `position` that starts at `base_offset`; 0 if there is none.
+
+    Only those below `end_offset` count. `data` is unchecked, and nothing in it raises an error.
+    """
+    try:
+        is_candidate = wire.batch_size(data, position) == no_ops.SIZE
+        first = wire.read_batch(data, position) if is_candidate else None
+    except CodecError:
+        return 0
+    if first is None or first.base_offset != base_offset:
+        return 0
+    found = no_ops.run_from(first, data, position, end_offset)
+    return 0 if found is first else found.count
 
 
 def epoch_at(epochs: Sequence[OffsetAndEpoch], offset: int) -> Epoch | None:
@@ -108,7 +139,7 @@ def epoch_at(epochs: Sequence[OffsetAndEpoch], offset: int) -> Epoch | None:
     return epochs[index - 1].epoch if index else None
 
 
-def check_place(batch: RecordBatch, position: int, base_offset: int, epoch: Epoch | None) -> None:
+def check_place(batch: BatchOrRun, position: int, base_offset: int, epoch: Epoch | None) -> None:
     """Raise Damage unless the batch at `position` has this base offset and epoch, which its CRC does not cover."""
     if batch.base_offset != base_offset:
         raise Damage(position, f"the base offset is {batch.base_offset}, not {base_offset}")

@@ -9,6 +9,8 @@ file first: if the node crashes in the middle, the next start completes it. `yak
 from array import array
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
+from math import ceil
+from typing import cast
 
 import attrs
 
@@ -19,9 +21,11 @@ from yakt.storage import format as fmt
 from yakt.storage.damage import FileDamage
 from yakt.storage.disk import FailStopDisk, File
 from yakt.storage.recovery_point import RecoveryPointFile
-from yakt.storage.scan import BatchHeader, Damage, check_place, epoch_at, read_headers
+from yakt.storage.scan import BatchHeader, Damage, check_place, count_no_ops, epoch_at, read_headers
 from yakt.storage.tail import Tail
 from yakt.wire import batch as wire
+from yakt.wire import no_ops
+from yakt.wire.no_ops import BatchOrRun, NoOpRun
 
 INDEX_STEP = 64 * 1024
 """The positions of some batches are kept in memory, one in this many bytes."""
@@ -49,6 +53,15 @@ class Segment:
         if not self._positions or position - self._positions[-1] >= INDEX_STEP:
             self._offsets.append(base_offset)
             self._positions.append(position)
+
+    def note_run(self, run: NoOpRun, position: int) -> None:
+        """A run of NoOps starts here. The same positions are kept as if each of its batches were noted."""
+        while True:
+            due_position = self._positions[-1] + INDEX_STEP if self._positions else 0
+            index = max(0, ceil((due_position - position) / no_ops.SIZE))
+            if index >= run.count:
+                return
+            self.note(Offset(run.base_offset + index), position + index * no_ops.SIZE)
 
     def batch_before(self, offset: Offset) -> tuple[int, int]:
         """The position and base offset of a batch at or before the one with `offset`.
@@ -357,31 +370,44 @@ class SegmentedLog:
         kept = self.tail.start_offset
         if kept is not None and start_offset >= kept:
             return self.tail.read(start_offset, end_offset, max_bytes)
+        return cast("list[RecordBatch]", self._read_file(start_offset, end_offset, max_bytes, with_runs=False))
+
+    def read_runs(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[BatchOrRun]:
+        """See `Store.read_runs`."""
+        kept = self.tail.start_offset
+        if kept is not None and start_offset >= kept:
+            return no_ops.gather(self.tail.read(start_offset, end_offset, max_bytes))
+        return self._read_file(start_offset, end_offset, max_bytes, with_runs=True)
+
+    def _read_file(
+        self, start_offset: Offset, end_offset: Offset, max_bytes: int, *, with_runs: bool
+    ) -> list[BatchOrRun]:
         end_offset = min(end_offset, self.end_offset)
         if start_offset >= end_offset:
             return []
         segment = self._segment_of(start_offset)
         head = self._head_of(segment, start_offset)
-        size = min(max(head.size, max_bytes), segment.size - head.position)
+        run_bytes = min(no_ops.READ_BYTES, (end_offset - start_offset) * no_ops.SIZE) if with_runs else 0
+        size = min(max(head.size, max_bytes, run_bytes), segment.size - head.position)
         data = self._opened(segment).read(head.position, size)
-        batches: list[RecordBatch] = []
+
+        batches: list[BatchOrRun] = []
         epochs, at, offset = self.stored_epochs, 0, head.base_offset
+        bytes_left = max(head.size, max_bytes)
         try:
             while offset < end_offset and (batch := wire.read_batch(data, at)) is not None:
+                bytes_left -= batch.size
+                if bytes_left < 0:
+                    break
                 check_place(batch, head.position + at, offset, epoch_at(epochs, offset))
-                batches.append(batch)
-                at, offset = at + batch.size, batch.end_offset
+                found = no_ops.run_from(batch, data, at, end_offset) if with_runs else batch
+                batches.append(found)
+                at, offset = at + found.size, found.end_offset
             if not batches:
                 raise Damage(head.position, "the file ends within a batch")
         except (Damage, CodecError) as exc:
             raise self.disk.corrupt(FileDamage(segment.name, exc.reason, head.position + at, offset)) from exc
         return batches
-
-    def read_bytes(self, start_offset: Offset, max_bytes: int) -> bytes:
-        """See `Store.read_bytes`."""
-        segment = self._segment_of(start_offset)
-        position = self._head_of(segment, start_offset).position
-        return self._opened(segment).read(position, min(max_bytes, segment.size - position))
 
     def bytes_from(self, offset: Offset) -> int:
         """The size of the log starting at the batch that contains `offset`; a little more if that is damaged."""
@@ -435,7 +461,11 @@ class SegmentedLog:
         try:
             while position < segment.size:
                 before = position
-                for head in read_headers(file.read(position, INDEX_STEP), 0, position):
+                data = file.read(position, INDEX_STEP)
+                skipped = count_no_ops(data, 0, end, offset - 1)
+                position += skipped * no_ops.SIZE
+                end += skipped
+                for head in read_headers(data, position - before, position):
                     if head.base_offset != end:
                         raise Damage(position, f"the base offset is {head.base_offset}, not {end}")
                     if head.end_offset > offset:

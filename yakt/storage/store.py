@@ -36,6 +36,7 @@ from yakt.storage.retention import RETAINED_SNAPSHOTS, Span
 from yakt.storage.scrub.files import StoreFiles
 from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
+from yakt.wire.no_ops import BatchOrRun
 
 THINNED_MAX = 16
 """How many snapshots one call of `Store.clean` thins. Each costs a sync, and an upgraded node may have hundreds."""
@@ -353,12 +354,11 @@ class Store:
         """
         return self._log.read(start_offset, end_offset, max_bytes)
 
-    def read_bytes(self, start_offset: Offset, max_bytes: int) -> bytes:
-        """Unchecked bytes of a segment, starting at the batch that contains `start_offset`.
-
-        They may end within a batch.
+    def read_runs(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[BatchOrRun]:
+        """As `read`, but with runs in place of most NoOps. A run ends at or before `end_offset`, and only its first
+        batch has to fit into `max_bytes`.
         """
-        return self._log.read_bytes(start_offset, max_bytes)
+        return self._log.read_runs(start_offset, end_offset, max_bytes)
 
     @property
     def index_file(self) -> DerivedFile:

@@ -24,6 +24,7 @@ from yakt.metadata.codec import decode_pieces, deletions_in, feature_levels_in
 from yakt.metadata.features import KRAFT_VERSION
 from yakt.metadata.rows import FeatureRow
 from yakt.wire.batch import timestamp_ms
+from yakt.wire.no_ops import BatchOrRun, NoOpRun, gather
 
 PIECE_RECORDS = 2000
 """How many records are replayed before other events are handled: 10 to 25 ms of work."""
@@ -61,7 +62,7 @@ class Loader:
         """Called after each batch of data."""
         self._loading: SnapshotImage | None = None
         self.old_images = OldImages()
-        self._unapplied: deque[RecordBatch] = deque()
+        self._unapplied: deque[BatchOrRun] = deque()
         """The next committed batches, as far as they were read."""
         self._replaying: Iterator[bool] | None = None
         """The remaining pieces of a large batch that is being replayed. Each step of the iterator replays one."""
@@ -147,11 +148,12 @@ class Loader:
         records_left = PIECE_RECORDS
         while image.end_offset < end_offset and records_left > 0:
             if not unapplied:
-                unapplied += self._log.read(self.end_offset, end_offset, READ_BYTES)
+                batches = self._log.read(self.end_offset, end_offset, READ_BYTES)
+                unapplied += gather(batches) if self.active is None else batches
             batch = unapplied.popleft()
             records_left -= batch.count
 
-            if batch.control:
+            if batch.control or isinstance(batch, NoOpRun):
                 self._replay(batch)
             elif self.active is not None:
                 # This node has decided the batch, so its delta has the changes, and nothing needs to be decoded.
@@ -166,7 +168,7 @@ class Loader:
                 self._replay(batch)
         return image.end_offset < end_offset
 
-    def _replay(self, batch: RecordBatch) -> None:
+    def _replay(self, batch: BatchOrRun) -> None:
         try:
             replay(self.image, batch)
         except (CodecError, ReplayError):
@@ -193,7 +195,7 @@ class Loader:
         image.end_batch(batch.end_offset, batch.leader_epoch)
         self._note_replayed(batch)
 
-    def _note_replayed(self, batch: RecordBatch) -> None:
+    def _note_replayed(self, batch: BatchOrRun) -> None:
         image = self.image
         if image.end_offset > self._checked_end_offset and (
             batch.control or image.feature_table.items != self._checked_features

@@ -5,21 +5,23 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime
+from functools import lru_cache
 from pathlib import Path
 
 import msgspec
 
-from yakt.batch import RecordBatch
 from yakt.errors import CodecError, StorageError
 from yakt.line.replies import format_value
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.held_files import HeldFiles, hold_logs
 from yakt.logfiles.streams import input_path
 from yakt.logfiles.stretches import NORMAL, Break, scan
-from yakt.metadata.answers import Row
+from yakt.metadata.answers import Pairs, Row
+from yakt.ops.file_progress import FileProgress
 from yakt.ops.log.verify import verify
 from yakt.past.log_rows import SAY, WHO, rows_of
 from yakt.storage.snapshots import checked_batches
+from yakt.wire.no_ops import BatchOrRun, NoOpRun
 
 DONE, UNREADABLE, USAGE, FOUND_TROUBLE = 0, 1, 2, 5
 
@@ -67,13 +69,15 @@ def _offset(text: str) -> int:
 
 def _verify(paths: Sequence[Path], as_json: bool) -> int:
     status = DONE
-    for result in verify(paths):
-        if result.kind == "trouble":
-            status = FOUND_TROUBLE
-        if as_json:
-            _say(msgspec.json.encode({"_": result.kind, **result.pairs}).decode())
-        else:
-            _say(f"ERROR: {result.text}" if result.kind == "trouble" else result.text)
+    with FileProgress() as progress:
+        for result in verify(paths, progress.report):
+            progress.clear()
+            if result.kind == "trouble":
+                status = FOUND_TROUBLE
+            if as_json:
+                _say(msgspec.json.encode({"_": result.kind, **result.pairs}).decode())
+            else:
+                _say(f"ERROR: {result.text}" if result.kind == "trouble" else result.text)
     if not as_json:
         _say("no errors found" if status == DONE else "errors found")
     return status
@@ -81,31 +85,44 @@ def _verify(paths: Sequence[Path], as_json: bool) -> int:
 
 def _show(log: HeldFiles, start: int, end: int, as_json: bool) -> int:
     try:
-        for row in _rows(_batches(log, start), start, end):
-            _say(_json(row) if as_json else format_record(row))
+        for text in _texts(_batches(log, start), start, end, as_json):
+            _say(text)
     except (LogFileError, StorageError) as trouble:
         print(f"yakt log: {trouble}", file=sys.stderr)
         return FOUND_TROUBLE
     return DONE
 
 
-def _rows(batches: Iterable[tuple[str, RecordBatch]], start: int, end: int) -> Iterator[Row]:
-    """The records in `[start, end)`. Raises LogFileError for one that cannot be decoded."""
+def _texts(batches: Iterable[tuple[str, BatchOrRun]], start: int, end: int, as_json: bool) -> Iterator[str]:
+    """The lines of the records in `[start, end)`. Raises LogFileError for one that cannot be decoded."""
     for path, batch in batches:
         if batch.end_offset <= start:
             continue
         if batch.base_offset >= end:
             return
+        if isinstance(batch, NoOpRun):
+            if start < end:
+                yield "\n".join(_lines_of_run(batch.between(start, end), as_json))
+            continue
         try:
             rows = list(rows_of(batch))
         except CodecError as exc:
             raise LogFileError(f"{path}: the batch at offset {batch.base_offset}: {exc}") from None
         for offset, row in enumerate(rows, batch.base_offset):
             if start <= offset < end:
-                yield row
+                yield _json(row) if as_json else format_record(row)
 
 
-def _batches(log: HeldFiles, start: int) -> Iterator[tuple[str, RecordBatch]]:
+def _lines_of_run(run: NoOpRun, as_json: bool) -> Iterator[str]:
+    """The lines of NoOps differ only in offset and time, so only the first record is decoded."""
+    row = next(rows_of(run.batch_at(run.base_offset)))
+    for offset, time_ms in enumerate(run.timestamps_ms(), run.base_offset):
+        row.pairs["offset"] = offset
+        row.pairs["time"] = time_ms
+        yield _json(row) if as_json else _start_of_line(row.pairs)
+
+
+def _batches(log: HeldFiles, start: int) -> Iterator[tuple[str, BatchOrRun]]:
     """The batches up to the first break, with their files. Snapshots are printed only if they were named."""
     for snapshot_id, file in log.snapshots if log.directory is None else ():
         yield from ((file.path, batch) for batch in checked_batches(file, snapshot_id))
@@ -133,18 +150,21 @@ def format_record(row: Row) -> str:
     pairs = row.pairs
     fields = pairs["fields"]
     assert isinstance(fields, dict)
-    # In Kafka's snapshots, the time may be -1 or 0, which means unknown.
-    when = datetime.fromtimestamp(max(0, int(pairs["time"])) / 1000, UTC)  # type: ignore[arg-type]
-    words = [
-        f"{pairs['offset']:>7}",
-        f"e{pairs['epoch']}",
-        when.strftime("%Y-%m-%dT%H:%M:%S.") + f"{when.microsecond // 1000:03}Z",
-        str(pairs["kind"]),
-        *(f"{key}={format_value(value)}" for key, value in fields.items()),
-    ]
+    words = [_start_of_line(pairs), *(f"{key}={format_value(value)}" for key, value in fields.items())]
     who = [f"{key}={format_value(pairs[key])}" for key in WHO if key in pairs]
     who += [str(pairs[SAY])] if SAY in pairs else []
     return " ".join([*words, "|", *who]) if who else " ".join(words)
+
+
+def _start_of_line(pairs: Pairs) -> str:
+    # In Kafka's snapshots, the time may be -1 or 0, which means unknown.
+    minute, ms = divmod(max(0, int(pairs["time"])), 60_000)  # type: ignore[arg-type]
+    return f"{pairs['offset']:>7} e{pairs['epoch']} {_minute(minute)}:{ms // 1000:02}.{ms % 1000:03}Z {pairs['kind']}"
+
+
+@lru_cache(maxsize=1)
+def _minute(minutes_since_1970: int) -> str:
+    return datetime.fromtimestamp(60 * minutes_since_1970, UTC).strftime("%Y-%m-%dT%H:%M")
 
 
 def _json(row: Row) -> str:

@@ -10,7 +10,6 @@ import gc
 import os
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
@@ -24,7 +23,7 @@ from yakt.client import one_shot
 from yakt.client.argument_parser import CheckingParser
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, USAGE
-from yakt.client.output import Progress, complain
+from yakt.client.output import complain
 from yakt.config.arguments import parsed_by
 from yakt.errors import YaktError
 from yakt.logfiles.findings import doubts_about
@@ -33,14 +32,13 @@ from yakt.logfiles.streams import input_path
 from yakt.logger import logger
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
+from yakt.ops.file_progress import FileProgress
 from yakt.ops.open import node
 from yakt.server import reading
 from yakt.server.http_packages import install_command
 from yakt.server.log_lines import LogLines
 from yakt.server.signals import handle_signals
 
-PROGRESS_S = 0.3
-"""Seconds before a load starts to show its progress, and between progress updates."""
 CLUSTER_VARIABLES = ("YAKT_USER", "YAKT_CA", "YAKT_CERT", "YAKT_KEY")
 """These environment variables configure the login to a running cluster, and do not apply to files."""
 _ADDRESS = parsed_by(Address.parse)
@@ -140,22 +138,13 @@ def _client(words: Sequence[str], arguments: argparse.Namespace) -> Callable[[st
 
 
 def _load(path: Path, closing: ExitStack) -> StateOfFiles:
-    progress, shown_at = Progress(), time.monotonic()
-
-    def report(what: str, share: float) -> None:
-        nonlocal shown_at
-        if time.monotonic() - shown_at >= PROGRESS_S:
-            shown_at = time.monotonic()
-            progress.show(f"{what}: {share:.0%}")
-
     gc.disable()  # until the node serves: nearly all objects created before then are long-lived
     try:
-        return open_state(path, closing, report)
+        with FileProgress() as progress:
+            return open_state(path, closing, progress.report)
     except BaseException:
         gc.enable()
         raise
-    finally:
-        progress.clear()
 
 
 async def _serve(path: Path, line: Address, http: Address | None, closing: ExitStack) -> None:

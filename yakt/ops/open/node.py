@@ -2,7 +2,9 @@
 confirmation.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from math import inf
 
 import attrs
 import trio
@@ -22,6 +24,7 @@ from yakt.node.log_view import READER_ID, LogView
 from yakt.node.reads import ReadService
 from yakt.node.replica.request_groups import ReadGroup
 from yakt.node.snapshots import SnapshotsOnRequest
+from yakt.ops.file_progress import FileProgress
 from yakt.past.between_snapshots import HeldHistory
 from yakt.raft.statistics import LogProgress, ReplicaStatistics
 from yakt.server import reading
@@ -33,6 +36,21 @@ class FilesView(LogView):
     """Answers reads from the opened files."""
 
     opened: StateOfFiles
+    shows_progress: bool = False
+    """Whether the only client is the user of this process's terminal."""
+
+    @contextmanager
+    def time_limit(self, options: Options) -> Iterator[trio.CancelScope]:
+        """Only a `timeout=` other than the default applies. Reading files always ends, and no retry would be faster."""
+        is_default = options.timeout_ms == Options().timeout_ms
+        with FileProgress() as progress, trio.move_on_after(inf if is_default else options.timeout_ms / 1000) as scope:
+            if self.shows_progress:
+                self.opened.store.on_read = progress.report
+            yield scope
+
+    @property
+    def lacks_leader(self) -> bool:
+        return False
 
     def submit_reads(self, group: ReadGroup, options: Options) -> None:
         end = self.present.end_offset
@@ -98,7 +116,7 @@ class FilesView(LogView):
         return Answer(pairs, rows)
 
 
-def build_reader(opened: StateOfFiles, nursery: trio.Nursery) -> ReadService:
+def build_reader(opened: StateOfFiles, nursery: trio.Nursery, *, shows_progress: bool = False) -> ReadService:
     """Create the service that answers reads from the opened files."""
     store = opened.store
     view = FilesView(
@@ -111,6 +129,7 @@ def build_reader(opened: StateOfFiles, nursery: trio.Nursery) -> ReadService:
         history=HeldHistory(store, opened),
         snapshots=SnapshotsOnRequest(store, opened),
         opened=opened,
+        shows_progress=shows_progress,
     )
     nursery.start_soon(view.snapshots.run)
     return ReadService(view, nursery)
@@ -121,5 +140,6 @@ async def serve(
 ) -> None:
     """Serve clients until `stop`."""
     async with trio.open_nursery() as nursery:
-        await reading.serve(config, build_reader(opened, nursery), listeners, nursery, stop, announce=announce)
+        service = build_reader(opened, nursery, shows_progress=not announce)
+        await reading.serve(config, service, listeners, nursery, stop, announce=announce)
         nursery.cancel_scope.cancel()

@@ -4,6 +4,7 @@ A check is fed a file in pieces of any size, and keeps no more than one batch in
 """
 
 import struct
+import sys
 from collections.abc import Sequence
 from typing import TypeAlias
 
@@ -13,7 +14,8 @@ import msgspec
 from yakt.batch import HEAD_SIZE
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.storage.damage import FileDamage
-from yakt.storage.scan import HEADER_SIZE
+from yakt.storage.scan import HEADER_SIZE, count_no_ops
+from yakt.wire import no_ops
 from yakt.wire.batch import LENGTH_END, READ_SIZE_MAX
 
 _HEADER = struct.Struct(">qiiBIhi")
@@ -123,10 +125,16 @@ class BatchesCheck:
                 break
             if (found := google_crc32c.value(data[at + HEAD_SIZE : end])) != crc:
                 return self.damage(f"the CRC is {found:08x}, not {crc:08x}")
-            self._position += end - at
-            self._offset += last_delta + 1
-            self._count += 1
-            at = end
+
+            # A run of NoOps is checked at once. Each of its batches has the size and the epoch of this one.
+            count = 1
+            if end - at == no_ops.SIZE:
+                epoch_end_offset = self._later_epochs[-1].offset if self._later_epochs else sys.maxsize
+                count = count_no_ops(data, at, base_offset, epoch_end_offset) or 1
+            self._position += count * (end - at)
+            self._offset += count * (last_delta + 1)
+            self._count += count
+            at += count * (end - at)
         self._pieces, self._missing = [data[at:]], at + size - len(data)
         return None
 
