@@ -26,8 +26,11 @@ from tests.support.releases import SOURCES, check_out
 from yakt.client import BlockingClient
 from yakt.config.settings import Config
 from yakt.lab.dev.configs import dev_configs, format_config
+from yakt.storage.retention import RETAINED_SNAPSHOTS
 
 AGES = {"hour": 1, "week": WEEK_HOURS, "ten-weeks": 10 * WEEK_HOURS}
+LARGE = 100_000
+"""With so many partitions, only as many snapshots are written as a node would keep. All would take too long."""
 PATIENCE_S = 600
 YAKT = (sys.executable, "-m", "yakt")
 READS = {
@@ -54,7 +57,10 @@ def write(directory: Path, hours: int, partitions: int, nodes: int) -> list[Conf
     configs = []
     for config in dev_configs(directory, nodes=nodes, base_port=0):
         retention_ms = max(config.log.retention_ms, hours * 3_600_000)
-        configs.append(attrs.evolve(config, log=attrs.evolve(config.log, retention_ms=retention_ms)))
+        log = attrs.evolve(config.log, retention_ms=retention_ms)
+        if partitions >= LARGE and hours > RETAINED_SNAPSHOTS:
+            log = attrs.evolve(log, snapshot_interval_ms=hours * 3_600_000 // RETAINED_SNAPSHOTS)
+        configs.append(attrs.evolve(config, log=log))
     write_aged(configs, hours, partitions=partitions)
     for config in configs:
         file_of(config).write_text(format_config(config))

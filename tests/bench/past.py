@@ -17,6 +17,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+import attrs
 import trio
 
 from yakt.batch import LeaderChange, RecordBatch
@@ -37,7 +38,6 @@ CLUSTERS = {"20000": 20_000, "200000": 200_000, "week": 100, "1000000": 1_000_00
 BROKERS = 12
 TOPIC_PARTITIONS = 100
 BATCH_RECORDS = 10_000
-NO_OPS_PER_HOUR = 7200
 START_MS = 1_772_373_900_000
 
 
@@ -74,16 +74,16 @@ def _restart(count: int, broker: int) -> Iterator[r.Record]:
 
 
 def build(directory: Path, name: str) -> None:
-    """Write topics and a snapshot, then a restart of half of the brokers, or a week of NoOps with hourly snapshots."""
+    """Write topics and a snapshot, then a restart of half of the brokers."""
     store = _open(directory)
     store.save_election(1, None, None)
     opening = (LeaderChange(1, (1,), (1,)),)
     store.append([RecordBatch(0, 1, 1, *seal_control(opening, START_MS), opening)])
 
-    def append(values: Sequence[bytes], batch_records: int = BATCH_RECORDS) -> None:
+    def append(values: Sequence[bytes]) -> None:
         end, batches = store.end_offset, []
-        for start in range(0, len(values), batch_records):
-            some = values[start : start + batch_records]
+        for start in range(0, len(values), BATCH_RECORDS):
+            some = values[start : start + BATCH_RECORDS]
             batches.append(RecordBatch(end + start, 1, len(some), *seal(some, START_MS + end + start), ()))
         store.append(batches)
 
@@ -100,17 +100,23 @@ def build(directory: Path, name: str) -> None:
     created = list(map(encode, _creation(CLUSTERS[name])))
     append(created)
     snapshot()
-    if name == "week":
-        for _ in range(7 * 24):
-            append([encode(r.NoOpRecord())] * NO_OPS_PER_HOUR, 1)
-            snapshot()
-    else:
-        for broker in range(BROKERS // 2):
-            append(list(map(encode, _restart(CLUSTERS[name], broker))))
+    for broker in range(BROKERS // 2):
+        append(list(map(encode, _restart(CLUSTERS[name], broker))))
     sizes = store.statistics()
     log_mib, snapshot_mib = sizes.log_bytes >> 20, sizes.snapshot_bytes >> 20
     print(f"{name}: {sizes.end_offset} records, log {log_mib} MiB, snapshots {snapshot_mib} MiB")
     store.close()
+
+
+def build_week(directory: Path, name: str) -> None:
+    """Write the directory of a cluster that has been quiet for a week."""
+    from tests.support.aged import WEEK_HOURS, write_aged
+    from yakt.lab.dev.configs import dev_configs
+
+    [config] = dev_configs(directory, nodes=1, base_port=0)
+    node, cluster = attrs.evolve(config.node, data=directory), attrs.evolve(config.cluster, id="bench")
+    image = write_aged([attrs.evolve(config, node=node, cluster=cluster)], WEEK_HOURS, partitions=CLUSTERS[name])
+    print(f"{name}: {image.end_offset} records")
 
 
 def _peak_mib() -> int:
@@ -212,7 +218,7 @@ def main() -> None:
             trees[arguments.beside] = check_out(arguments.beside, Path(release))
         for name in arguments.clusters or CLUSTERS:
             with tempfile.TemporaryDirectory() as data:
-                build(Path(data), name)
+                (build_week if name == "week" else build)(Path(data), name)
                 for label, tree in trees.items():
                     print(f"  {label}", flush=True)
                     program = f"import runpy, sys; sys.path.insert(0, {str(tree)!r}); "

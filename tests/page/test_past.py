@@ -11,7 +11,9 @@ from typing import Any
 
 import pytest
 
-from tests.http.nodes import Node, open_nodes, until
+from tests.http.nodes import Node, open_nodes, run_nodes, until
+from tests.support.aged import WEEK_HOURS, write_aged
+from yakt.lab.dev.configs import dev_configs
 
 pytestmark = pytest.mark.processes
 
@@ -105,6 +107,18 @@ def test_a_directory_of_kafka_is_read_only_and_has_a_past(show: Any, tmp_path: P
             expect(page.locator(".headline")).to_have_text("Not every broker is safe to restart")
         finally:
             process.terminate()
+
+
+@pytest.mark.before_release
+def test_the_page_shows_the_changes_of_a_whole_week(show: Any, tmp_path: Path) -> None:
+    configs = dev_configs(tmp_path, nodes=1, base_port=0)
+    write_aged(configs, WEEK_HOURS)
+    with run_nodes(list(configs), tmp_path) as nodes:
+        page = show(nodes.all[0])
+        expect(page.locator("#bars .of-brokers")).to_have_attribute("d", re.compile("^M"))
+        page.locator("#feed li").filter(has_text="day-2").locator("a.when").click()
+        expect(page.locator("#past")).to_contain_text("You are viewing the past")
+        expect(page.locator("#feed li").first).to_contain_text("day-2")
 
 
 def test_the_time_line_of_a_trimmed_log_by_mouse_and_by_time(show: Any, tmp_path: Path) -> None:

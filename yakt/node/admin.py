@@ -78,7 +78,7 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
             try:
                 changes = await log_queries.answer(view.history, request.command, request.options, viewer)
             except RefusedError as refusal:
-                raise missing_past.explained(view.history, request.command, refusal) from None
+                raise missing_past.explained(view.history, refusal) from None
             return missing_past.with_note(view.history, request.command, changes)
         case queries.ShowTimeline():
             await view.confirm(request.options)

@@ -33,6 +33,7 @@ from yakt.metadata.request import Options, Request
 from yakt.metadata.rows import DEFAULT_ENTITY, TOPIC_CONFIG
 from yakt.past.history import History
 from yakt.past.log_rows import who
+from yakt.past.missing_past import no_change_found
 from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.selected import Step
 from yakt.past.topic_ids import by_name
@@ -158,7 +159,7 @@ async def blame(
     if rows := await _last_rows(history, command, about, 1, end_offset, viewer):
         return Answer({"count": 1, "offset": end_offset}, rows[:1])
     _check_known(history.present, command.subject)
-    raise history.compacted("since")
+    raise no_change_found(history)
 
 
 async def _last_rows(

@@ -19,19 +19,19 @@ def with_note(history: History, query: ReadHistory | Blame | Compare | ShowTimel
     return Answer({**answer.pairs, "note": history.describe_start()}, answer.rows)
 
 
-def explained(history: History, query: ReadHistory | Blame | Compare, refusal: RefusedError) -> RefusedError:
+def explained(history: History, refusal: RefusedError) -> RefusedError:
     """The refusal with the same code, and with what the start of the log has to do with it."""
-    is_complete = history.start_offset == 0
-    hint = refusal.hint
-    found_no_change = isinstance(query, Blame) and hint == f"FETCH since={history.start_offset}"
-    if found_no_change and is_complete:
-        message = "no change was found, although the log reaches back to the start of the cluster"
-        hint = None
-    elif found_no_change:
-        message = f"no change was found, but {history.describe_start()}"
-        hint = None
-    elif refusal.code in _UNKNOWN_ENTITY and not is_complete:
-        message = f"{refusal.message}. It may have existed earlier: {history.describe_start()}"
-    else:
+    if refusal.code not in _UNKNOWN_ENTITY or history.start_offset == 0:
         return refusal
-    return RefusedError(refusal.code, message, kafka=refusal.kafka, hint=hint, details=refusal.details)
+    message = f"{refusal.message}. It may have existed earlier: {history.describe_start()}"
+    return RefusedError(refusal.code, message, kafka=refusal.kafka, hint=refusal.hint, details=refusal.details)
+
+
+def no_change_found(history: History) -> RefusedError:
+    """BLAME's refusal if the log has no change of the entity."""
+    if history.start_offset == 0:
+        message = "no change was found, although the log reaches back to the start of the cluster"
+    else:
+        message = f"no change was found, but {history.describe_start()}"
+    compacted = history.compacted("since")
+    return RefusedError(compacted.code, message, kafka=compacted.kafka, details=compacted.details)

@@ -54,6 +54,6 @@ def _records(files: HeldFiles) -> Iterator[Record]:
     for found in scan(files.segments_from(start_offset)):
         if isinstance(found, Break):
             return
-        batch = found[2]
-        if isinstance(batch, RecordBatch) and not batch.control and batch.end_offset > start_offset:
-            yield from decode_values(batch.body)[0]
+        _, _, read = found
+        if isinstance(read, RecordBatch) and not read.control and read.end_offset > start_offset:
+            yield from decode_values(read.body)[0]

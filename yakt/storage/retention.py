@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from yakt.ids import OffsetAndEpoch
 from yakt.storage.snapshots import SnapshotFile
+from yakt.wire import no_ops
 
 RETAINED_SNAPSHOTS = 16
 """The default size limit has room for this many snapshots.
@@ -27,7 +28,7 @@ snapshots thins them even if it has room, because the history index, the scrubbe
 """
 SPANS_MIN = 8
 """Thinning leaves at least this many spans within `retention_ms`, and within `retention_bytes`."""
-NO_OP_BYTES = 72
+NO_OP_BYTES = no_ops.SIZE
 NO_OP_INTERVAL_MS = 500
 """While a broker is connected, an idle leader writes a batch of NO_OP_BYTES at this interval."""
 

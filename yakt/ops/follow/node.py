@@ -6,7 +6,6 @@ from pathlib import Path
 
 import attrs
 import trio
-from msgspec.structs import replace
 
 from yakt import __version__
 from yakt.config.settings import Config
@@ -23,6 +22,7 @@ from yakt.node.snapshots import Snapshots
 from yakt.ops.follow import directory
 from yakt.ops.follow.fetching import ContradictionError
 from yakt.ops.follow.link import KafkaLink
+from yakt.ops.follow.node_settings import follower_limits
 from yakt.ops.follow.requests import KafkaLeader
 from yakt.ops.follow.search import LeaderSearch
 from yakt.ops.follow.view import FollowerView
@@ -32,7 +32,7 @@ from yakt.server import reading
 from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.node import cause_of
 from yakt.server.parts import new_uuid
-from yakt.server.settings import access_rules, controller_settings, log_limits, log_settings
+from yakt.server.settings import access_rules, controller_settings, log_settings
 from yakt.server.signals import handle_signals, until
 from yakt.storage.store import Store, open_store
 from yakt.tasks import start_supervised
@@ -176,7 +176,7 @@ async def _follow_one_lineage(
 
 
 def _open(config: Config) -> Store:
-    limits = replace(log_limits(config), keeps_replaced=False)  # `directory.keep_history` keeps more.
+    limits = follower_limits(config)
     try:
         store = open_store(config.node.data, config.cluster.id, READER_ID, new_uuid, limits=limits)
     except DamagedDirectoryError as exc:
@@ -191,10 +191,10 @@ def _open(config: Config) -> Store:
 
 async def _trim_histories(config: Config, store: Store) -> None:
     """Keep the `before-OFFSET` directories within what the log leaves of the retention; until cancelled."""
-    assert config.log.retention_bytes is not None
+    retention_bytes = follower_limits(config).retention_bytes
     while True:
         used = store.statistics()
-        left = config.log.retention_bytes - used.log_bytes - used.snapshot_bytes
+        left = retention_bytes - used.log_bytes - used.snapshot_bytes
         store.files.system.check_not_replaced()
         try:
             directory.trim_histories(config.node.data, left, time.time() - config.log.retention_ms / 1000)
