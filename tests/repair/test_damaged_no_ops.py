@@ -78,3 +78,8 @@ def test_each_no_op_is_found_by_its_offset_after_a_start():
     assert [(run.base_offset, run.count) for run in store.read_runs(10, 28, 1)] == [(10, 18)]
     store.truncate(200)
     assert store.read(190, 300, 1 << 20) == idle(190, 2, 10)
+
+
+def test_a_read_of_many_small_batches_is_bounded(monkeypatch):
+    monkeypatch.setattr("yakt.storage.segments.READ_BATCHES_MAX", 7)
+    assert disks.Node(1, LOG).write().start().store.read(0, 300, 1 << 20) == LOG[:7]

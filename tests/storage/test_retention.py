@@ -111,11 +111,17 @@ def test_a_downloaded_snapshot_stays_although_it_is_between_others():
     assert downloaded in dict(store.snapshots)
 
 
-def test_no_snapshot_is_thinned_while_a_repair_may_need_it():
-    directory, store = started()
-    ids = add_snapshots(store, 20)
+def test_damage_that_waits_for_its_repair_costs_neither_log_nor_the_snapshot_that_the_repair_needs():
+    directory, store = started(retention_bytes=49_000)
+    ids = add_snapshots(store, 12)
     directory.files.flip(fmt.snapshot_name(ids[0]), 5000)
     with pytest.raises(ReadError):
         list(store.snapshot_batches(ids[0]))
-    store.clean(NOW_MS)
-    assert list(dict(store.snapshots)) == ids
+    assert store.clean(NOW_MS) is None
+    assert list(dict(store.snapshots)) == [*ids[:2], *ids[-2:]]
+
+
+def test_a_long_span_stays_while_its_end_is_within_the_retention():
+    _, store = started(retention_ms=7 * DAY_MS)
+    add_snapshots(store, 2, step_ms=40 * DAY_MS)
+    assert store.clean(NOW_MS + 47 * DAY_MS) is None

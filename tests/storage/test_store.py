@@ -406,8 +406,8 @@ def test_cleaning_by_age(directory: DirectoryUnderTest) -> None:
     fill(store, epoch_of(0, 1, 5))
     for offset, now_ms in ((3, NOW_MS), (5, NOW_MS + 900), (7, NOW_MS + 1800)):
         take_snapshot(store, offset, 1, now_ms=now_ms)
-    assert store.clean(NOW_MS + 1125) is None  # Newer records follow the snapshot, so it stays an eighth longer.
-    assert store.clean(NOW_MS + 1126) == replica(1, 5)
+    assert store.clean(NOW_MS + 1900) is None  # The records before the second snapshot are not too old yet.
+    assert store.clean(NOW_MS + 1901) == replica(1, 5)
     assert store.start_offset == 5
     assert store.clean(NOW_MS + 10**9) == replica(1, 7)  # The last snapshot is always kept.
     store = reopened(directory, store, clean=False)

@@ -42,13 +42,16 @@ _ELECTION_MS = 1500
 _NO_OP = [encode(NoOpRecord())]
 
 
-def write_aged(configs: Sequence[Config], hours: float, *, partitions: int = 100, seed: int = 0) -> MetadataImage:
+def write_aged(
+    configs: Sequence[Config], hours: float, *, partitions: int = 100, is_last_down: bool = False
+) -> MetadataImage:
     """Fill the empty data directories of these voters as if they had run for `hours`. Returns the final state.
 
     The table `[log]` of the configurations decides on segments, snapshots and retention. A new epoch starts each day.
+    With `is_last_down`, the last of the voters has been down since its first snapshot.
     """
     end_ms = int(time.time() * 1000)
-    cluster = _Cluster(configs, end_ms - int(hours * _HOUR_MS), seed)
+    cluster = _Cluster(configs, end_ms - int(hours * _HOUR_MS))
     cluster.elect()
     cluster.create_metadata(partitions)
 
@@ -61,6 +64,8 @@ def write_aged(configs: Sequence[Config], hours: float, *, partitions: int = 100
         if cluster.now_ms >= snapshot_at_ms:
             cluster.write_snapshots()
             snapshot_at_ms += interval_ms
+            if is_last_down and len(cluster.stores) == len(configs):
+                cluster.stores.pop().close()
         if cluster.now_ms >= change_at_ms:
             cluster.elect()
             cluster.write(f"CONFIG SET topic/old retention.ms={(7 + day) * DAY_HOURS * _HOUR_MS} by=day-{day}")
@@ -74,11 +79,11 @@ def write_aged(configs: Sequence[Config], hours: float, *, partitions: int = 100
 class _Cluster:
     """A leader whose batches reach all stores at once."""
 
-    def __init__(self, configs: Sequence[Config], start_ms: int, seed: int) -> None:
+    def __init__(self, configs: Sequence[Config], start_ms: int) -> None:
         self.start_ms = self.now_ms = start_ms
         self.image = MetadataImage()
         self._config = configs[0]
-        self._random = random.Random(seed)
+        self._random = random.Random(0)
         self._lineage_id = self._new_uuid()
         self._voters = {voter.id: str(voter.address) for voter in self._config.cluster.voters}
         self.stores = [self._open(config) for config in configs]
@@ -101,7 +106,7 @@ class _Cluster:
     def elect(self) -> None:
         self.now_ms += _ELECTION_MS
         epoch = self.image.epoch + 1
-        leader = self._keys[epoch % len(self._keys)]
+        leader = self._keys[epoch % len(self.stores)]
         for store in self.stores:
             store.save_election(epoch, leader.id, leader)
         self._mark = self._random.randrange(1, 2**31)

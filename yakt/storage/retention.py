@@ -66,20 +66,7 @@ def snapshot_to_thin(spans: Sequence[Span], retention_bytes: int, retention_ms: 
     return min(candidates)[1] if candidates else None
 
 
-def has_expired(oldest: SnapshotFile, following: SnapshotFile, now_ms: int, retention_ms: int) -> bool:
-    """Whether the oldest snapshot, and the log up to the following one, are deleted because of their age.
-
-    Kafka asks only for the age of the oldest snapshot. After thinning, that would delete many hours too early.
-    """
-    is_whole_span_old = now_ms - following.timestamp_ms > retention_ms
-    age_max_ms = retention_ms if is_whole_span_old else _with_one_span(retention_ms)
-    return now_ms - oldest.timestamp_ms > age_max_ms
-
-
 def quiet_log_bytes(retention_ms: int, segment_bytes: int) -> int:
     """The most space that a quiet log needs for this time. Only whole spans and whole segments can be deleted."""
-    return _with_one_span(retention_ms) // NO_OP_INTERVAL_MS * NO_OP_BYTES + segment_bytes
-
-
-def _with_one_span(retention_ms: int) -> int:
-    return retention_ms + retention_ms // SPANS_MIN
+    kept_ms = retention_ms + retention_ms // SPANS_MIN
+    return kept_ms // NO_OP_INTERVAL_MS * NO_OP_BYTES + segment_bytes

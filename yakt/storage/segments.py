@@ -29,6 +29,8 @@ from yakt.wire.no_ops import BatchOrRun, NoOpRun
 
 INDEX_STEP = 64 * 1024
 """The positions of some batches are kept in memory, one in this many bytes."""
+READ_BATCHES_MAX = 4096
+"""A read of a file ends after this many batches. Megabytes of NoOps would keep the node from its other work."""
 READERS_MAX = 4
 """How many old segments are kept open for reading."""
 
@@ -397,7 +399,7 @@ class SegmentedLog:
         try:
             while offset < end_offset and (batch := wire.read_batch(data, at)) is not None:
                 bytes_left -= batch.size
-                if bytes_left < 0:
+                if bytes_left < 0 or len(batches) == READ_BATCHES_MAX:
                     break
                 check_place(batch, head.position + at, offset, epoch_at(epochs, offset))
                 found = no_ops.run_from(batch, data, at, end_offset) if with_runs else batch

@@ -11,6 +11,7 @@ puts the file on the list `Store.damage`, from which `yakt.storage.scrub` repair
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 
@@ -521,7 +522,7 @@ class Store:
         history is unchanged. If snapshots were deleted, another call may delete more.
         """
         self._snapshots.sweep(now_ms)
-        size_limit = self._size_limit()
+        size_limit = self.size_limit()
         if not self._thin(size_limit, now_ms):
             return None
 
@@ -530,7 +531,7 @@ class Store:
         if ids and self._log.start_offset < ids[0].offset and self._used_bytes() > size_limit:
             oldest = ids[0]
             self._log.trim(oldest.offset)
-        while len(ids) >= 2 and (self._used_bytes() > size_limit or self._has_expired(ids[0], ids[1], now_ms)):
+        while len(ids) >= 2 and (self._used_bytes() > size_limit or self._has_expired(ids[1], now_ms)):
             self._snapshots.retire(ids.pop(0), now_ms)
             oldest = ids[0]
             self._log.trim(max(self._log.start_offset, oldest.offset))
@@ -541,34 +542,36 @@ class Store:
         for _ in range(THINNED_MAX):
             if len(self._snapshots.ids) <= RETAINED_SNAPSHOTS and self._used_bytes() <= size_limit:
                 return True
-            try:
-                spans = self._spans()
-            except ReadError:
-                return True
-            snapshot_id = retention.snapshot_to_thin(spans, size_limit, self._limits.retention_ms)
-
-            # A repair keeps the history from the first snapshot after the damage, which may be this one.
-            if snapshot_id is None or self.damage.unrepaired:
+            snapshot_id = retention.snapshot_to_thin(self._spans(), size_limit, self._limits.retention_ms)
+            if snapshot_id is None:
                 return True
             self._snapshots.retire(snapshot_id, now_ms)
         return False
 
     def _spans(self) -> list[Span]:
-        """The log between each two snapshots. A download leaves older snapshots without any. Raises ReadError."""
-        log = self._log
-        ids = [snapshot_id for snapshot_id in self._snapshots.ids if snapshot_id.offset >= log.start_offset]
-        known = self._span_sizes
+        """The log between each two readable snapshots. A download leaves older snapshots without any.
+
+        A repair keeps the history from the first snapshot after the damage. The spans start there, so that it stays.
+        """
+        readable: dict[OffsetAndEpoch, SnapshotFile] = {}
+        for snapshot_id in self._snapshots.ids:
+            with suppress(ReadError):
+                readable[snapshot_id] = self._snapshots.find(snapshot_id)
+        intact_from = self.files.state(None).intact_from
+        ids = [snapshot_id for snapshot_id in readable if snapshot_id.offset >= intact_from]
+
+        log, known = self._log, self._span_sizes
         self._span_sizes = {
             (start, end): known.get((start, end)) or log.bytes_from(start.offset) - log.bytes_from(end.offset)
             for start, end in pairwise(ids)
         }
-        find = self._snapshots.find
-        return [Span(find(start), find(end), size) for (start, end), size in self._span_sizes.items()]
+        return [Span(readable[start], readable[end], size) for (start, end), size in self._span_sizes.items()]
 
     def _used_bytes(self) -> int:
         return self._log.size + sum(size for _, size in self._snapshots.sizes)
 
-    def _size_limit(self) -> int:
+    def size_limit(self) -> int:
+        """How many bytes the log and the snapshots may have at present."""
         limits = self._limits
         if limits.free_bytes is None or self._newest is None:
             return limits.retention_bytes
@@ -576,10 +579,13 @@ class Store:
         available = self._used_bytes() + self._snapshots.deleted_bytes + limits.free_bytes()
         return max(limits.retention_bytes, min(wanted, available // 3))
 
-    def _has_expired(self, oldest: OffsetAndEpoch, following: OffsetAndEpoch, now_ms: int) -> bool:
-        find = self._snapshots.find
+    def _has_expired(self, following: OffsetAndEpoch, now_ms: int) -> bool:
+        """Whether all records before this snapshot are older than the retention.
+
+        Kafka asks for the age of the oldest snapshot instead. After thinning, that would delete days too early.
+        """
         try:
-            return retention.has_expired(find(oldest), find(following), now_ms, self._limits.retention_ms)
+            return now_ms - self._snapshots.find(following).timestamp_ms > self._limits.retention_ms
         except ReadError:
             return False
 

@@ -191,10 +191,9 @@ def _open(config: Config) -> Store:
 
 async def _trim_histories(config: Config, store: Store) -> None:
     """Keep the `before-OFFSET` directories within what the log leaves of the retention; until cancelled."""
-    retention_bytes = follower_limits(config).retention_bytes
     while True:
         used = store.statistics()
-        left = retention_bytes - used.log_bytes - used.snapshot_bytes
+        left = store.size_limit() - used.log_bytes - used.snapshot_bytes
         store.files.system.check_not_replaced()
         try:
             directory.trim_histories(config.node.data, left, time.time() - config.log.retention_ms / 1000)

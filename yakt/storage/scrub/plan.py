@@ -25,6 +25,12 @@ class DirectoryState(msgspec.Struct, frozen=True, kw_only=True):
     is_active_segment_damaged: bool = False
     damaged_small_files: Sequence[str] = ()
 
+    @property
+    def intact_from(self) -> int:
+        """The first offset of the log that lies after all damaged snapshots and all damaged older segments."""
+        after_snapshots = [snapshot.offset + 1 for snapshot in self.damaged_snapshots]
+        return max([self.start_offset, *self.damaged_segment_ends, *after_snapshots])
+
 
 class Roll(msgspec.Struct, frozen=True):
     """Start a new active segment."""
@@ -57,12 +63,10 @@ def next_step(state: DirectoryState) -> Step | None:
         return Rewrite(state.damaged_small_files[0])
     if state.applied in state.damaged_snapshots:
         return WriteSnapshot()
-    ends = [*state.damaged_segment_ends, *(snapshot.offset + 1 for snapshot in state.damaged_snapshots)]
-    if not ends:
+    if not state.damaged_segment_ends and not state.damaged_snapshots:
         return None
-    needed = max(state.start_offset, *ends)
     for snapshot in state.intact_snapshots:
-        if snapshot.offset >= needed:
+        if snapshot.offset >= state.intact_from:
             return Trim(snapshot)
     if state.applied is None:
         return None
