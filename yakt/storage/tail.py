@@ -9,13 +9,12 @@ from bisect import bisect_right
 
 from yakt.batch import RecordBatch
 from yakt.ids import Epoch, Offset
+from yakt.wire import no_ops
 
 IDLE_BATCHES_MAX = 4096
 """How many batches an idle log keeps. These are the NoOps of half an hour."""
 _DROPPED_PER_NO_OP = 32
 """So few that replicas can still catch up from memory after a burst, and so many that it is freed within an hour."""
-_NO_OP_SIZE = 72
-"""The size of a batch with one NoOpRecord."""
 _COMPACT_AT = 1024
 """The lists are compacted when they contain this many removed batches, and at least as many removed as kept ones."""
 _REMOVED = RecordBatch(Offset(0), Epoch(0), 0, 0, b"")
@@ -57,7 +56,7 @@ class Tail:
         self.size += size
         while self.size > self.size_max and len(self) > 1:
             self._drop_oldest()
-        if size == _NO_OP_SIZE:
+        if size == no_ops.SIZE:
             for _ in range(min(_DROPPED_PER_NO_OP, len(self) - IDLE_BATCHES_MAX)):
                 self._drop_oldest()
 

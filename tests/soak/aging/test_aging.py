@@ -25,7 +25,6 @@ SNAPSHOTS_PER_ROUND = 6
 ELECTIONS_PER_ROUND = 20
 REGISTRATIONS = (
     "entries of Table(controller).",
-    "entries of Driver._controllers",
     "entries of yakt.wire.batch._PREFIXES",
 )
 """As in Kafka, each controller id stays registered in the metadata after its voter is removed. That also makes a

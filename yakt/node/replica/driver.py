@@ -181,6 +181,11 @@ class Driver:
         if active is not None and not active.is_deciding:
             active.register_controllers((controller,), self.environment.now(), self.environment.wall_ms())
 
+    def _forget_former_voters(self) -> None:
+        """A node that has left must not be registered again. If it returns, its hello has its registration."""
+        for node in self.core.quorum.unreachable.difference(self.core.voter_ids):
+            self._controllers.pop(node, None)
+
     def submit_writes(self, group: WriteGroup) -> None:
         """Queue commands. They are decided at the end of a turn, forwarded, or kept until there is a leader."""
         active = self.loader.active
@@ -616,6 +621,7 @@ class Driver:
             now_ms = self.environment.wall_ms()
             active = loader.activate(self.core.epoch, self.core.log_end_offset, self.environment.now(), now_ms)
             active.on_fault, active.on_refused_broker = self.faults.note, self.refused_brokers.note
+            self._forget_former_voters()
             active.register_controllers(self._controllers.values(), self.environment.now(), now_ms)
             self.proposals.append_turn(active, now_ms)
 
