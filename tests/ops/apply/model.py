@@ -10,11 +10,11 @@ from itertools import count
 
 import attrs
 
+from yakt.ops.apply.checks.refusals import refusals
 from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, StoredDefaults, Voter
 from yakt.ops.apply.goal import Authority, Goal, Release, Server, Setup
 from yakt.ops.apply.plan import Action
 from yakt.ops.apply.ports import NotYetError, StoppedError
-from yakt.ops.apply.refusals import refusals
 from yakt.ops.apply.rollout import Rollout
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.ledger import Ledger

@@ -8,7 +8,8 @@ import pytest
 
 from tests.ops.apply.mocks import append, change, dry_run, install, matching, refused, replace
 from yakt.client.replies import ReplyRow
-from yakt.ops.apply import access, cluster, listeners
+from yakt.ops.apply import cluster
+from yakt.ops.apply.checks import access, listeners
 from yakt.ops.apply.facts import Facts
 from yakt.ops.apply.goal import Server
 from yakt.ops.apply.plan import make_plan

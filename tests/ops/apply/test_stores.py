@@ -5,8 +5,8 @@ import os
 import pytest
 
 from tests.support.login_servers import SECRET, make_stores
+from yakt.ops.apply.checks.stores import problems
 from yakt.ops.apply.goal import Setup
-from yakt.ops.apply.stores import problems
 from yakt.ops.directory.installation import BROKER
 
 pytestmark = pytest.mark.external

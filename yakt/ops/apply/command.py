@@ -17,7 +17,9 @@ from yakt.config.arguments import directory_path, parsed_by
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.net import open_files
-from yakt.ops.apply import access, directory_warnings, lost_records, report
+from yakt.ops.apply import directory_warnings, report
+from yakt.ops.apply.checks import access, lost_records
+from yakt.ops.apply.checks.refusals import refusals
 from yakt.ops.apply.cluster import LineCluster
 from yakt.ops.apply.git_history import committed_settings
 from yakt.ops.apply.goal import Goal
@@ -25,7 +27,6 @@ from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.plan import Plan
 from yakt.ops.apply.ports import NotYetError, StoppedError
 from yakt.ops.apply.progress import PrintedProgress
-from yakt.ops.apply.refusals import refusals
 from yakt.ops.apply.roller import YaktRoll, broker_options, parse_roll_options
 from yakt.ops.apply.rollout import Rollout
 from yakt.ops.apply.wanted import goal_of

@@ -9,7 +9,8 @@ import attrs
 import tomli
 
 from yakt.config.settings import Config
-from yakt.ops.apply import disks, releases
+from yakt.ops.apply import releases
+from yakt.ops.apply.checks import disks
 from yakt.ops.apply.facts import Facts, Found, Process, Service
 from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.directory.formats import decoded

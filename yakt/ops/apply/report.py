@@ -4,9 +4,10 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from yakt.ops.apply import access, fitness, lost_records, releases, stores
+from yakt.ops.apply import releases
+from yakt.ops.apply.checks import access, fitness, lost_records, stores
+from yakt.ops.apply.checks.harm import Harm, harm_lines
 from yakt.ops.apply.goal import Setup
-from yakt.ops.apply.harm import Harm, harm_lines
 from yakt.ops.apply.plan import Action, Plan, Switch
 from yakt.ops.directory import merging
 from yakt.ops.directory.installation import BROKER, NODE

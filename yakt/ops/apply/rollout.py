@@ -16,12 +16,12 @@ from functools import partial
 import attrs
 from msgspec.structs import replace
 
-from yakt.ops.apply import lost_records
+from yakt.ops.apply.checks import lost_records
+from yakt.ops.apply.checks.refusals import refusals
 from yakt.ops.apply.facts import Facts, Found, Process, Quorum, Registration, StoredDefaults
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Action, Plan, Switch, make_plan, with_files_of
 from yakt.ops.apply.ports import Cluster, Hosts, NotYetError, Progress, Roller, StoppedError
-from yakt.ops.apply.refusals import refusals
 from yakt.ops.directory.installation import NODE
 from yakt.ops.directory.ledger import Ledger
 from yakt.ops.roll.rounds import TIERED_WATCH_S

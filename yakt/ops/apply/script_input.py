@@ -8,7 +8,7 @@ from functools import cache
 from importlib import resources
 from pathlib import Path
 
-from yakt.ops.apply import stores
+from yakt.ops.apply.checks import stores
 from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.apply.plan import Switch
 from yakt.ops.directory import broker_files, installation

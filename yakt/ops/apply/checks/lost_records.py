@@ -15,8 +15,8 @@ from collections.abc import Iterator, Mapping
 from yakt.metadata import retention
 from yakt.metadata.errors import nearest
 from yakt.metadata.retention import PROPERTIES_OF, RULES, TOPIC_POLICY, Loss, Values
+from yakt.ops.apply.checks.harm import Harm, Slip
 from yakt.ops.apply.goal import Server
-from yakt.ops.apply.harm import Harm, Slip
 from yakt.ops.apply.plan import Plan
 from yakt.ops.directory.installation import NODE
 

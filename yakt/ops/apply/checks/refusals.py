@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
-from yakt.ops.apply import access, disks, fitness, lost_records
+from yakt.ops.apply.checks import access, disks, fitness, lost_records
+from yakt.ops.apply.checks.harm import refused_slips
 from yakt.ops.apply.facts import Found
 from yakt.ops.apply.goal import Authority, Goal, Server
-from yakt.ops.apply.harm import refused_slips
 from yakt.ops.apply.plan import Plan
 from yakt.ops.apply.report import describe_file
 from yakt.ops.directory.installation import NODE

@@ -12,7 +12,7 @@ import attrs
 
 from yakt.metadata.features import METADATA_LEVEL, RELEASES, kafka_release
 from yakt.metadata.kafka_releases import parse_release
-from yakt.ops.apply import stores
+from yakt.ops.apply.checks import stores
 from yakt.ops.apply.facts import Found
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Plan

@@ -17,10 +17,10 @@ import attrs
 from yakt.image.access import AccessRules
 from yakt.metadata import acls
 from yakt.metadata.records import AccessControlEntryRecord
-from yakt.ops.apply import listeners
+from yakt.ops.apply.checks import listeners
+from yakt.ops.apply.checks.harm import Harm, Slip
+from yakt.ops.apply.checks.listeners import ALLOW_EVERYONE, AUTHORIZER, Listener, Login
 from yakt.ops.apply.goal import Server, Setup
-from yakt.ops.apply.harm import Harm, Slip
-from yakt.ops.apply.listeners import ALLOW_EVERYONE, AUTHORIZER, Listener, Login
 from yakt.ops.apply.plan import Plan
 from yakt.ops.directory import broker_files
 from yakt.ops.directory.installation import BROKER
