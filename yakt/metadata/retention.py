@@ -212,6 +212,12 @@ def values_in_file(properties: Mapping[str, str]) -> dict[str, str]:
     return values
 
 
+def is_known(key: str, text: str) -> bool:
+    """Whether this text says what brokers keep by one of `PROPERTIES_OF`. A provider's placeholder does not."""
+    value = _policy_in({key: text}) if key == TOPIC_POLICY else _limit_in(key, text)
+    return value is not None
+
+
 def parse_limit(text: str | None) -> int | None:
     """The number of a limit, with -1 for no limit. None if it is unknown."""
     if text is None or not _INTEGER.fullmatch(digits := text.strip(JAVA_BLANKS)):

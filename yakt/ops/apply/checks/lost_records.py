@@ -39,7 +39,7 @@ def harms(plan: Plan) -> Iterator[Harm]:
             yield from _of_node(plan, server)
         elif _has_records(plan, server):
             yield from _of_broker(plan, server)
-        elif plan.own_setup(server) is None and plan.former_setup(server) is not None:
+        elif _is_new(plan, server):
             yield from _of_new_broker(plan, server)
 
 
@@ -51,7 +51,21 @@ def overridden_files(plan: Plan) -> Iterator[Harm]:
             yield from _hidden_losses(plan, broker)
 
 
+def announced_values(plan: Plan, broker: Server) -> Values:
+    """The new value of each setting for which the plan names a loss at this broker, unless that value is unknown."""
+    if broker not in plan.switches or not (_has_records(plan, broker) or _is_new(plan, broker)):
+        return {}
+    stored = _stored(plan, broker)
+    after = retention.values_in_file(plan.goal.servers[broker].properties) | stored
+    named = {loss.key for loss, _ in _losses(plan, broker, stored)}
+    return {key: after[key] for key in named if retention.is_known(key, after[key])}
+
+
 # --- brokers
+
+
+def _is_new(plan: Plan, broker: Server) -> bool:
+    return plan.own_setup(broker) is None and plan.former_setup(broker) is not None
 
 
 def _has_records(plan: Plan, broker: Server) -> bool:
