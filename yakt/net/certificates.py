@@ -7,7 +7,9 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime
 from typing import Annotated, Any, TypeAlias
 
+from yakt.net import der
 from yakt.net.principal_rules import mapped_name
+from yakt.net.subjects import common_name, format_subject
 
 PrincipalRule: TypeAlias = Annotated[str, "rule for names"]
 """How a principal is derived from a client certificate: from its whole "subject", from its common name ("cn"), or by
@@ -15,22 +17,7 @@ applying Kafka's mapping rules to the subject.
 """
 
 _SCHEME = "yakt://"
-_COMMON_NAME = "2.5.4.3"
-_KEYWORDS = {
-    _COMMON_NAME: "CN",
-    "2.5.4.6": "C",
-    "2.5.4.7": "L",
-    "2.5.4.8": "ST",
-    "2.5.4.9": "STREET",
-    "2.5.4.10": "O",
-    "2.5.4.11": "OU",
-    "0.9.2342.19200300.100.1.25": "DC",
-    "0.9.2342.19200300.100.1.1": "UID",
-}
-"""The attributes that have a short name in RFC 2253, by their object identifiers."""
 _UTC_TIME = 0x17
-_EXPLICIT_VERSION = 0xA0
-"""The tag of a certificate's version in DER, which may be left out."""
 _OTHER_CA = "it is not signed by a trusted CA"
 _SELF_SIGNED = "it is self-signed"
 _FAULTS = {
@@ -75,97 +62,45 @@ _REASONS = {
 """Explanations of handshake failures, by the suffix of OpenSSL's name for the error or for the peer's alert."""
 
 
-def principal_of(certificate: bytes, rule: PrincipalRule) -> str:
+def principal_of(certificate: bytes, rule: PrincipalRule, *, garbled: bool = False) -> str:
     """The Kafka principal of a client certificate in DER form, such as `User:CN=alice,O=Example`.
 
-    With the rule "cn", it is `User:alice`. "" if the certificate has no such name.
+    With the rule "cn", it is `User:alice`. "" if the certificate has no such name, or if the name cannot be decoded.
+    For `garbled`, see `yakt.net.subjects`.
     """
-    if rule == "subject":
-        name = subject_of(certificate)
-    elif rule != "cn":
-        name = mapped_name(rule, subject_of(certificate))
-    else:
-        names = [value for part in _subject(certificate) for kind, _, value in part if kind == _COMMON_NAME]
-        name = names[-1].decode(errors="replace") if names else ""
+    read_name = common_name if rule == "cn" else format_subject
+    try:
+        name = read_name(certificate, garbled=garbled)
+    except ValueError:
+        return ""
+    if rule not in ("subject", "cn"):
+        name = mapped_name(rule, name)
     return f"User:{name}" if name else ""
 
 
-def subject_of(certificate: bytes) -> str:
-    """The subject of a certificate in DER form, as Java's `X500Principal.getName` and so Kafka write it.
+def is_subject_readable(certificate: bytes) -> bool:
+    """Whether the whole subject of a certificate in DER form can be decoded."""
+    try:
+        format_subject(certificate)
+    except ValueError:
+        return False
+    return True
 
-    This is RFC 2253, with the last part first: CN=alice,OU=ops,O=Example. Attributes without a short name there have
-    their object identifier and a value in hexadecimal.
-    """
-    parts = ["+".join(_format(*attribute) for attribute in part) for part in _subject(certificate)]
-    return ",".join(reversed(parts))
+
+def subject_of(certificate: bytes) -> str:
+    """The subject of a certificate in DER form, for messages. One that cannot be decoded is given in hexadecimal."""
+    if is_subject_readable(certificate):
+        return format_subject(certificate)
+    return f"#{der.fields_of(certificate).subject.encoded.hex()}"
 
 
 def expiry_of(certificate: bytes) -> float:
     """When a certificate in DER form ends, in seconds since 1970."""
-    _, _, validity = _fields(certificate)[3]
-    _, (tag, _, written) = _elements(validity)
+    _, (tag, _, written) = der.elements(der.fields_of(certificate).validity.contents)
     text = written.decode()
     if tag == _UTC_TIME:  # RFC 5280, 4.1.2.5: two digits stand for a year from 1950 to 2049.
         text = ("19" if text >= "50" else "20") + text
     return datetime.strptime(text, "%Y%m%d%H%M%S%z").timestamp()
-
-
-def _fields(certificate: bytes) -> list[tuple[int, bytes, bytes]]:
-    """The serial number, the algorithm, the issuer, the times, the subject, and so on."""
-    [(_, _, whole)] = _elements(certificate)
-    _, _, signed = next(_elements(whole))
-    return [element for element in _elements(signed) if element[0] != _EXPLICIT_VERSION]
-
-
-def _subject(certificate: bytes) -> list[list[tuple[str, bytes, bytes]]]:
-    """The parts of the subject. Each attribute has its object identifier, and its value with and without its header."""
-    _, _, subject = _fields(certificate)[4]
-    parts = []
-    for _, _, part in _elements(subject):
-        attributes = [tuple(_elements(attribute)) for _, _, attribute in _elements(part)]
-        parts.append([(_object_identifier(kind[2]), value[1], value[2]) for kind, value in attributes])
-    return parts
-
-
-def _elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
-    """Split DER data into consecutive elements: for each its tag, its whole encoding, and its contents.
-
-    OpenSSL has parsed the certificate before, so it is well-formed.
-    """
-    at = 0
-    while at < len(data):
-        start, size, at = at, data[at + 1], at + 2
-        if size & 0x80:
-            count = size & 0x7F
-            size, at = int.from_bytes(data[at : at + count], "big"), at + count
-        yield data[start], data[start : at + size], data[at : at + size]
-        at += size
-
-
-def _object_identifier(data: bytes) -> str:
-    numbers, number = list[int](), 0
-    for byte in data:
-        number = number << 7 | byte & 0x7F
-        if not byte & 0x80:
-            numbers.append(number)
-            number = 0
-    first = min(numbers[0] // 40, 2)
-    return ".".join(map(str, (first, numbers[0] - 40 * first, *numbers[1:])))
-
-
-def _format(kind: str, element: bytes, value: bytes) -> str:
-    """Format one attribute of a subject. Java decodes every string as UTF-8, whatever its declared encoding."""
-    keyword = _KEYWORDS.get(kind)
-    return f"{kind}=#{element.hex()}" if keyword is None else f"{keyword}={_escape(value.decode(errors='replace'))}"
-
-
-def _escape(value: str) -> str:
-    escaped = "".join(f"\\{character}" if character in ',=+<>#;"\\' else character for character in value)
-    middle = escaped.strip(" \r")
-    before = len(escaped) - len(escaped.lstrip(" \r"))
-    around = (escaped[:before], escaped[before + len(middle) :])
-    first, last = ("".join(f"\\{character}" for character in spaces) for spaces in around)
-    return f"{first}{middle}{last}".replace("\0", "\\00")
 
 
 def names_of(certificate: Mapping[str, Any], *kinds: str) -> Iterator[str]:

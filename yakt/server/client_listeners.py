@@ -12,6 +12,7 @@ from yakt.config.settings import Config
 from yakt.logger import logger
 from yakt.net import open_files
 from yakt.server import line_listener
+from yakt.server.garbled_names import GarbledNames
 from yakt.server.listeners import OpenListener, borrow_sockets
 from yakt.server.running_node import RunningNode
 from yakt.tasks import start_supervised
@@ -44,6 +45,8 @@ def start_listeners(
     node: RunningNode, clients: Mapping[str, ClientListener], opened: Mapping[str, OpenListener], nursery: trio.Nursery
 ) -> Mapping[str, trio.Event]:
     """Serve clients at each listener. Returns, by name, the events that are set when they have returned."""
+    if node.credentials is not None:
+        node.credentials.on_renamed = GarbledNames(node).warn
     done = {name: trio.Event() for name in clients}
 
     async def serve_clients(name: str, connections: int) -> None:
