@@ -19,6 +19,8 @@ from yakt.lab.dev.secure import secured
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 CLUSTER_AUTHORIZATION_FAILED = 31
+UNREADABLE = subject([("CN", b"\x2c\x80\x0c\6broker\0\0")])
+"""OpenSSL reads this string without a length as `broker`."""
 
 
 @attrs.define
@@ -42,11 +44,14 @@ class Ports:
         """Whether the line port, the HTTP port and the Kafka port let this subject use the cluster."""
         line = await self.send(self.config.line, name, "ACL LIST timeout=60000\n")
         http = await self.send(self.config.http, name, "GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+        return {not line.startswith("ERR"), http.startswith("HTTP/1.1 200"), await self.admit_broker(name)}
+
+    async def admit_broker(self, name):
         error_code = CLUSTER_AUTHORIZATION_FAILED
         with suppress(EOFError, trio.BrokenResourceError):
             async with await self.connect(self.config.kafka, name) as stream:
                 error_code = (await Client(stream).ask(apis.BROKER_REGISTRATION, 4, registration(11))).error_code
-        return {not line.startswith("ERR"), http.startswith("HTTP/1.1 200"), error_code != CLUSTER_AUTHORIZATION_FAILED}
+        return error_code != CLUSTER_AUTHORIZATION_FAILED
 
     async def allow(self, principal):
         line = f'ACL ADD cluster/ principal="{principal}" operation=ALL timeout=60000\n'
@@ -58,7 +63,7 @@ async def test_no_certificate_logs_in_as_somebody_else_and_old_names_get_a_warni
     config = attrs.evolve(
         config,
         tls=attrs.evolve(config.tls, principal="subject"),
-        access=attrs.evolve(config.access, super_users=("User:CN=broker", "User:CN=svc_kafka", "User:ANONYMOUS")),
+        access=attrs.evolve(config.access, super_users=("User:CN=broker", "User:CN=svc_kafka")),
         kafka=attrs.evolve(config.kafka, has_sasl=False, client_certificates="required"),
     )
     ports = Ports(config, tmp_path / "certs")
@@ -66,7 +71,7 @@ async def test_no_certificate_logs_in_as_somebody_else_and_old_names_get_a_warni
         await start(cluster, 1)
         assert await ports.admit(named(BMP, "svc_kafka")) == {True}
         assert await ports.admit(named(BMP, "扲潫敲")) == {False}
-        assert await ports.admit(subject([("CN", b"\x2c\x80\x0c\6broker\0\0")])) == {False}
+        assert await ports.admit(UNREADABLE) == {False}
 
         await ports.allow("User:CN=M\ufffdller")
         assert await ports.admit(named(TELETEX, "Müller")) == {False}
@@ -79,6 +84,20 @@ async def test_no_certificate_logs_in_as_somebody_else_and_old_names_get_a_warni
     assert any("扲潫敲" in line and "super_users" in line for line in warnings)
     assert any("Müller" in line and "ACLs" in line for line in warnings)
     assert not any("svc_kafka" in line for line in warnings)
+
+
+async def test_without_acls_an_unreadable_subject_does_not_pass_for_a_required_certificate(tmp_path):
+    [config] = secured(dev_configs(tmp_path, nodes=1, base_port=0), tmp_path / "certs")
+    config = attrs.evolve(
+        config,
+        tls=attrs.evolve(config.tls, principal="subject"),
+        access=attrs.evolve(config.access, required=False, super_users=()),
+        kafka=attrs.evolve(config.kafka, has_sasl=False, client_certificates="required"),
+    )
+    ports = Ports(config, tmp_path / "certs")
+    async with open_cluster([config], tmp_path, print) as cluster:
+        await start(cluster, 1)
+        assert [await ports.admit_broker(name) for name in (UNREADABLE, subject())] == [False, True]
 
 
 def test_a_super_user_whose_name_looks_garbled_gets_a_warning_before_any_login(tmp_path):
