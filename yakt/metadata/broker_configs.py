@@ -87,6 +87,20 @@ def number(configs: Mapping[str, str], name: str) -> int | None:
     return None if value is None or why_unusable(name, value) else int(value.strip(JAVA_BLANKS))
 
 
+# --- Thread pools
+
+
+def pool_size_keys(name: str) -> tuple[str, ...]:
+    """The configs that can give this thread pool its size. A listener's own config overrides the general one."""
+    found = _FOR_LISTENER.fullmatch(name)
+    return (name,) if found is None else (name, found[1])
+
+
+def can_resize(was: int, size: int) -> bool:
+    """Whether a broker accepts this change of a thread pool's size in one step."""
+    return was // 2 <= size <= was * 2
+
+
 # --- Rules between the configs of a broker
 
 
@@ -110,7 +124,7 @@ RELATED_KEYS = frozenset().union(*_LOCAL_RETENTION, *_COPY_LAGS, _CLEANER)
 
 
 def conflicts(configs: Mapping[str, str]) -> Iterator[Conflict]:
-    """The conflicts among the dynamic configs of a broker. Its server.properties is unknown, and is not checked."""
+    """The conflicts among these configs of a broker. A config that is missing is unknown, and is not checked."""
 
     def both(keys: tuple[str, str]) -> tuple[int, int] | None:
         first, second = number(configs, keys[0]), number(configs, keys[1])

@@ -5,7 +5,7 @@ Kafka's controller takes these properties from its own file. A node has them in 
 
 from collections.abc import Iterable, Mapping
 
-from yakt.metadata import config_keys
+from yakt.metadata import config_keys, retention
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.config_keys import GROUP_KEYS, JAVA_BLANKS, LONG_MAX, RELATED_KEYS, TOPIC_KEYS, Check, Limits
 from yakt.metadata.errors import nearest
@@ -65,6 +65,13 @@ def parse_properties(entries: Iterable[str]) -> dict[str, str]:
             raise ValueError(config_keys.invalid_value(name, value, wrong))
         properties[name] = value
     return properties
+
+
+def outdated_copies(copy: Mapping[str, str], of_broker: retention.Values) -> list[retention.Loss]:
+    """Where a node's `broker_properties` keep less than a broker does, so that the node can take a loss for a gain."""
+    listed = {retention.KEY_OF.get(name) for name in copy}
+    losses = retention.losses_of_defaults(of_broker, retention.values_in_file(copy))
+    return [loss for loss in losses if loss.is_certain and loss.key in listed]
 
 
 def defaults_of(properties: Mapping[str, str], dynamic: Mapping[str, str]) -> dict[str, str]:

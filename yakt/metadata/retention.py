@@ -92,6 +92,7 @@ PROPERTIES_OF: Mapping[str, tuple[str, ...]] = {
     **{key: rule.default.keys for key, rule in RULES.items()},
 }
 """The brokers' properties behind each of `KEYS`. The first overrides the others. No property enables tiering."""
+KEY_OF: Mapping[str, str] = {name: key for key, names in PROPERTIES_OF.items() for name in names}
 
 _EFFECT_OF_POLICY = {
     "delete": "delete the records beyond the retention, even the last one of a key",

@@ -179,8 +179,13 @@ def parse_properties(data: bytes) -> dict[str, str]:
 
 def parse_properties_text(text: str) -> dict[str, str]:
     """Parse Java's properties format, once the text is decoded."""
+    return dict(property_lines(text))
+
+
+def property_lines(text: str) -> list[tuple[str, str]]:
+    """The key and value of each line in Java's properties format, also of a line that a later one overrides."""
     text = text.replace("\r\n", "\n").replace("\r", "\n")
-    pairs: dict[str, str] = {}
+    pairs = []
     lines = iter(text.split("\n"))
     for raw in lines:
         line = raw.lstrip(" \t\f")
@@ -195,7 +200,7 @@ def parse_properties_text(text: str) -> dict[str, str]:
         rest = line[key_end:].lstrip(" \t\f")
         if rest[:1] in ("=", ":"):
             rest = rest[1:].lstrip(" \t\f")
-        pairs[_unescape(line[:key_end])] = _unescape(rest)
+        pairs.append((_unescape(line[:key_end]), _unescape(rest)))
     return pairs
 
 

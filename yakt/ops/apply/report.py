@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from yakt.ops.apply import releases
-from yakt.ops.apply.checks import access, fitness, lost_records, stores
+from yakt.ops.apply.checks import access, fitness, ineffective_lines, lost_records, outdated_copies, stores
 from yakt.ops.apply.checks.harm import Harm, harm_lines
 from yakt.ops.apply.goal import Setup
 from yakt.ops.apply.plan import Action, Plan, Switch
@@ -58,7 +58,10 @@ def describe_file(path: Path, installed: Setup, wanted: Setup) -> str:
     """The name of a file that differs, with those of its changed settings."""
     if path not in (NODE.settings, BROKER.settings) or path not in installed.files:
         return path.name
-    changed = merging.changed_keys(path, installed.files[path], wanted.files[path])
+    if path == BROKER.settings:
+        changed = {key for key, _ in installed.properties.items() ^ wanted.properties.items()}
+    else:
+        changed = merging.changed_keys(path, installed.files[path], wanted.files[path])
     keys = sorted(filter(_SETTING.fullmatch, changed))
     return f"{path.name} ({', '.join(keys)})" if keys else path.name
 
@@ -107,7 +110,8 @@ def warnings(plan: Plan) -> Iterator[str]:
     for broker_id in plan.unlisted_broker_ids:
         yield f"broker {broker_id} is registered, but is not in the directory, so it keeps its files and its CAs"
 
-    yield from harm_lines(lost_records.overridden_files(plan))
+    yield from harm_lines(ineffective_lines.warnings(plan))
+    yield from harm_lines(outdated_copies.warnings(plan))
 
     for node in plan.nodes:
         if node not in plan.switches or not plan.switches[node].needs_release:

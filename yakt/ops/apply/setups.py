@@ -1,7 +1,6 @@
 """Reads what a server's files say, whether they are wanted or installed."""
 
 import ssl
-import string
 import threading
 from collections.abc import Mapping
 from pathlib import Path
@@ -18,7 +17,6 @@ from yakt.ops.directory import broker_files, pem
 from yakt.ops.directory.formats import decoded, digest
 from yakt.ops.directory.installation import BROKER, NODE, Role
 from yakt.ops.directory.logins import CA_FILE
-from yakt.storage import properties as java_properties
 
 _DESCRIBING = threading.Lock()
 """All hosts have the same CAs. Their threads take turns, so that only the first one starts openssl."""
@@ -32,7 +30,7 @@ def setup_of(role: Role, files: Mapping[Path, str]) -> Setup:
         node_id, data = _of_node(settings)
         return Setup(files=files, id=node_id, directories=data, authorities=authorities, config=_config(settings))
 
-    properties = _as_kafka_reads(settings)
+    properties = broker_files.as_kafka_reads(settings)
     directories = filter(None, [properties.get("metadata.log.dir"), *broker_files.directories(properties)])
     in_files = {str(path): first_certificate(text) for path, text in files.items() if path.suffix == ".pem"}
     return Setup(
@@ -60,15 +58,6 @@ def _config(text: str) -> Config | None:
         return parse_config(decoded(text), NODE.settings.name)
     except (ConfigError, ValueError):
         return None
-
-
-def _as_kafka_reads(text: str) -> dict[str, str]:
-    """Kafka reads Latin-1, and keeps in a name whatever invisible character an editor has put before it."""
-    try:
-        properties = java_properties.parse(text.encode(errors="surrogateescape").decode("latin-1"))
-    except ValueError:
-        return broker_files.properties_in(text)
-    return {key: value.strip(string.whitespace) for key, value in properties.items()}
 
 
 def _of_node(text: str) -> tuple[int | None, list[str]]:

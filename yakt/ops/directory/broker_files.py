@@ -1,13 +1,16 @@
 """What a broker's server.properties says about its id, addresses and directories. Pure."""
 
 import re
+import string
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from yakt.errors import CodecError
 from yakt.net.address import Address
 from yakt.ops.directory import merging
 from yakt.ops.directory.layout import BROKER_PORT, Server
+from yakt.storage.format import property_lines
 
 FILE = Path("server.properties")
 ADDRESS_KEYS = ("listeners", "advertised.listeners")
@@ -20,8 +23,26 @@ def path_of(broker: Server) -> Path:
     return broker.host / FILE
 
 
+def as_kafka_reads(text: str) -> dict[str, str]:
+    """The properties with which a broker would run."""
+    return dict(lines_in(text))
+
+
+def lines_in(text: str) -> list[tuple[str, str]]:
+    """The key and value of each line. Of a file that Kafka rejects, only the lines that can still be read.
+
+    Kafka reads Latin-1, and keeps in a name whatever invisible character an editor has put before it.
+    """
+    try:
+        lines = property_lines(text.encode(errors="surrogateescape").decode("latin-1"))
+        joined = [(key, value.encode("utf-16", "surrogatepass").decode("utf-16")) for key, value in lines]
+    except (CodecError, ValueError):
+        return list(properties_in(text).items())
+    return [(key, value.strip(string.whitespace)) for key, value in joined]
+
+
 def properties_in(text: str) -> dict[str, str]:
-    """The properties whose values can be read."""
+    """The properties that `merging` can edit, which are those with a plain name and a value that can be read."""
     return {key: value for key, value in merging.values(FILE, text).items() if value is not None}
 
 
@@ -32,7 +53,7 @@ def properties_of(broker: Server, files: Mapping[Path, str]) -> dict[str, str]:
 
 def id_in(text: str) -> int | None:
     """The broker's id; None if the text has none."""
-    properties = properties_in(text)
+    properties = as_kafka_reads(text)
     written = properties.get("node.id", properties.get("broker.id", ""))
     return int(written) if re.fullmatch(r"[0-9]{1,10}", written) else None
 

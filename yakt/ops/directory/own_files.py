@@ -25,9 +25,14 @@ _WRITTEN_BY_INIT = re.compile(
 
 def named_paths(role: Role, settings: str) -> list[Path]:
     """The files below the role's directory that a server's settings name, also within a JAAS entry or a placeholder."""
-    values = merging.values(role.settings, settings).values()
+    values = _values(role, settings)
     pattern = rf"(?<![\w./-]){role.config}(?:/{_PART})+(?![^\s\"',;:}}])"
     return sorted({Path(path) for value in values for path in re.findall(pattern, str(value))})
+
+
+def _values(role: Role, settings: str) -> Collection[object]:
+    by_key = broker_files.as_kafka_reads(settings) if role == BROKER else merging.values(role.settings, settings)
+    return by_key.values()
 
 
 def source_of(role: Role, host: str, path: Path) -> Path:
@@ -92,7 +97,7 @@ def uninstallable(directory: Path, role: Role, host: str, files: Files, unreadab
     """
     settings = files.get(Path(host, role.settings.name), "")
     named = named_paths(role, settings)
-    values = (Path(value) for value in merging.values(role.settings, settings).values() if isinstance(value, str))
+    values = (Path(value) for value in _values(role, settings) if isinstance(value, str))
     below = (path for path in values if path.is_relative_to(role.config) and ".." not in path.parts)
     for path in sorted({*named, *below} - {role.config}):
         source = source_of(role, host, path)
