@@ -1,6 +1,7 @@
 """The connections to the brokers of one cluster: which broker is asked, and what happens if it does not answer."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from typing import Any
 
 import attrs
@@ -208,6 +209,13 @@ class BrokerLinks:
                     if trio.current_time() - began >= SILENCE_S:
                         raise
             return await self._ask_on(await self._open(address), api, request)
+
+    async def ask_controller(self, address: Address, api: Api, request: Any) -> Any:
+        """The response of a controller, with the login for the brokers. Only for reads. Raises KafkaError."""
+        sendable = (*SENDABLE, apis.FETCH_SNAPSHOT)  # The connection recognizes a controller by this request.
+        settings = attrs.evolve(self._settings, role="controller", sendable=sendable)
+        with closing(await open_connection(address, settings)) as connection:
+            return await connection.ask(api, request)
 
     async def _ask_on(self, connection: Connection, api: Api, request: Any) -> Any:
         """Send a request. The connection is kept only if the request succeeds."""

@@ -123,6 +123,8 @@ class Inspection(msgspec.Struct, kw_only=True):
     configs: dict[int, dict[str, EffectiveConfig]] = {}
     overridden: dict[int, dict[str, str]] = {}
     """The properties of a broker's file that stored configs override."""
+    node_copies: dict[int, dict[str, str]] = {}
+    """The retentions in `broker_properties`, by the ids of the nodes that have told them."""
     log_dirs: dict[int, list[LogDir]] = {}
     """The directories, without the sizes of their replicas."""
     topic_sizes: dict[tuple[int, str], Mapping[str, int]] = {}

@@ -28,6 +28,7 @@ from yakt.ops.brokers.cluster_arguments import open_links
 from yakt.ops.brokers.description import DescribedCluster, Description, Inspection
 from yakt.ops.brokers.inspection import answering_brokers, inspect_brokers, inspect_disks
 from yakt.ops.brokers.liveness import Prober, supported_features
+from yakt.ops.brokers.node_copies import read_copies
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.brokers.reads import Reads, read_of
 from yakt.ops.brokers.replica_logs import ask_replicas
@@ -109,6 +110,7 @@ async def _check(arguments: argparse.Namespace, question: CheckCluster) -> Answe
         answering = answering_brokers(description)
         supported = await supported_features(links, answering)
         inspection = await inspect_brokers(links, answering, question.examples)
+        inspection.node_copies = await read_copies(links, description.quorum)
     for caveat in description.caveats:
         complain(f"yakt: warning: {caveat}")
     return check_cluster(description, supported, inspection, question, time.time())

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 
 from yakt.image.effective_configs import ConfigSource
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
+from yakt.metadata.broker_properties import outdated_copies
 from yakt.metadata.certificates import NOTICE_MAX_S
 from yakt.metadata.config_keys import LONG_MAX
 from yakt.metadata.entities import Entity
@@ -32,6 +33,7 @@ def findings(inspection: Inspection, facts: Facts, named_max: int, now: float) -
     """`now` is in seconds since 1970. A list in a finding names up to `named_max` brokers."""
     yield from _different_defaults(inspection, facts, named_max)
     yield from _overridden_files(inspection, facts, named_max)
+    yield from _outdated_nodes(inspection, named_max)
     yield from _missing_authorizers(inspection)
     yield from _expiring_certificates(inspection, named_max, now)
 
@@ -176,6 +178,35 @@ def _overridden_files(inspection: Inspection, facts: Facts, named_max: int) -> I
         list(dict.fromkeys(commands)),
         len(affected),
         affected,
+    )
+
+
+def _outdated_nodes(inspection: Inspection, named_max: int) -> Iterator[Finding]:
+    """The copy stands for the brokers' files, so the stored defaults are left out."""
+    affected = set()
+    details = set()
+    in_files: defaultdict[str, set[Value]] = defaultdict(set)
+    for broker_id, configs in inspection.configs.items():
+        lines = {key: config.value for key, config in configs.items() if config.source >= ConfigSource.STATIC}
+        in_file = effective_values(lines | inspection.overridden.get(broker_id, {}))
+        for node_id, copy in inspection.node_copies.items():
+            for loss in outdated_copies(copy, retention_values(in_file)):
+                name = PROPERTIES_OF[loss.key][0]
+                affected.add(node_id)
+                details.add(f"The copy of {name} says {loss.change}.")
+                in_files[name].add(in_file[name])
+    if not affected:
+        return
+
+    entries = (f'"{name}={safest_value(name, values) or ""}"' for name, values in sorted(in_files.items()))
+    yield Finding(
+        Note.BROKER_PROPERTIES_OUTDATED,
+        "The nodes' broker_properties keep fewer records than the brokers' files.",
+        " ".join([*sorted(details)[:named_max], "Topic policies can therefore allow a change that deletes records."]),
+        f"In broker_properties in [controller], replace the outdated entries by {', '.join(entries)}. Then restart "
+        "the nodes one at a time.",
+        count=len(affected),
+        examples=sorted(affected),
     )
 
 
