@@ -11,7 +11,7 @@ import ssl
 import tempfile
 from base64 import encodebytes
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -26,7 +26,7 @@ from yakt.net.pem_files import (
     load_authorities,
     load_certificate,
 )
-from yakt.ops.command_config import jks
+from yakt.ops.command_config import jks, kafka_pem, pkcs12_mac
 from yakt.ops.command_config.jaas_file import system_properties, warn_of_system_properties
 
 if TYPE_CHECKING:
@@ -36,8 +36,9 @@ _VERIFICATION = "enable.ssl.certificate.verification"
 _JAVA_TRUSTSTORE = r"javax\.net\.ssl\.trustStore"
 _KEY_BAG = bytes.fromhex("060b2a864886f70d010c0a0102")
 """The object identifier that precedes each encrypted key of a PKCS12 store (RFC 7292, section 4.2.2), in DER."""
+_PIPE_BYTES = 16_384
+"""What a pipe takes without blocking. A key of `jks.KEY_SIZE_MAX` fits in PEM form."""
 _PKCS12 = re.compile(rb"(?s)0(\x80|\x81.|\x82..|\x83...)\x02\x01\x03")
-_PEM_BLOCK = re.compile(r"(-----BEGIN [A-Z0-9 ]+-----)([^-]*)(-----END [A-Z0-9 ]+-----)")
 
 
 def java_truststore() -> dict[str, str]:
@@ -88,13 +89,13 @@ def tls_context(properties: Mapping[str, str], default_trust: Mapping[str, str] 
 def _trust(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
     location = properties.get("ssl.truststore.location", "")
     if written := properties.get("ssl.truststore.certificates"):
-        _trust_pem(context, _with_line_ends(written))
+        _trust_pem(context, kafka_pem.normalized(written))
     elif location in ("", "probe"):
         context.load_default_certs()
     elif os.path.isdir(location):
         _trust_directory(context, location)
     elif (data := _read_store(location)) is None:
-        load_authorities(context, Path(location))
+        _trust_pem_file(context, Path(location))
     elif data.startswith(jks.MAGICS):
         # As in Java, the certificate of a key is trusted too, but not the rest of its chain.
         entries = _jks_entries(data, "ssl.truststore", properties)
@@ -127,11 +128,11 @@ def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
     if key := properties.get("ssl.keystore.key"):
         if not chain and (location := properties.get("ssl.certificate.location")):
             chain = "".join(certificates_in(Path(location)))
-        pem = _with_line_ends(key + chain)
+        pem = kafka_pem.normalized(key + chain)
     elif location := properties.get("ssl.keystore.location"):
         data = _read_store(location)
         if data is None:
-            load_certificate(context, Path(location), Path(location), lambda: passphrase)
+            _identify_with_pem_file(context, Path(location), passphrase)
             return
         if data.startswith(jks.MAGICS):
             _identify_with_jks(context, data, properties)
@@ -146,7 +147,7 @@ def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
             key = properties.get("ssl.key.location", certificate)
             load_certificate(context, Path(certificate), Path(key), lambda: passphrase)
         elif chain and (key := properties.get("ssl.key.location")):
-            _load_chain(context, _with_line_ends(chain), passphrase, key)
+            _load_chain(context, kafka_pem.normalized(chain), passphrase, key)
         elif chain:
             _warn_of_no_key("the file with ssl.keystore.certificate.chain or ssl.certificate.pem")
         return
@@ -165,9 +166,34 @@ def _load_chain(context: ssl.SSLContext, pem: str, passphrase: str, key_path: st
             ) from None
 
 
-def _with_line_ends(text: str) -> str:
-    """Restore the line breaks of PEM text that was written into a property, which joins its lines."""
-    return "".join("\n".join((begin, *body.split(), end, "")) for begin, body, end in _PEM_BLOCK.findall(text))
+def _trust_pem_file(context: ssl.SSLContext, path: Path) -> None:
+    """OpenSSL silently skips an indented certificate among others, so the file is also read as Kafka reads it."""
+    try:
+        _trust_pem(context, _read_as_kafka(path))
+    except ValueError:
+        load_authorities(context, path)
+    else:
+        with suppress(CredentialsError):
+            load_authorities(context, path)  # Only this call reads a TRUSTED CERTIFICATE.
+
+
+def _identify_with_pem_file(context: ssl.SSLContext, path: Path, passphrase: str) -> None:
+    """The second attempt reads a key in OpenSSL's older encryption, or says what is wrong with the file."""
+    blocks = re.split("(?=-----BEGIN)", _read_as_kafka(path))
+    key = next((block for block in blocks if "PRIVATE KEY" in block), "")
+    chain = "".join(block for block in blocks if "CERTIFICATE-----" in block)
+    try:
+        _load_chain_and_key(context, chain, key, passphrase)
+    except ValueError:
+        load_certificate(context, path, path, lambda: passphrase)
+
+
+def _read_as_kafka(path: Path) -> str:
+    """Empty for a pipe, which could block, and for a file that cannot be read."""
+    with suppress(OSError):
+        if path.is_file() and path.stat().st_size <= SIZE_MAX:
+            return kafka_pem.normalized(path.read_text("latin-1"))
+    return ""
 
 
 def _read_store(location: str) -> bytes | None:
@@ -236,12 +262,18 @@ def _identify_with_jks(context: ssl.SSLContext, data: bytes, properties: Mapping
     password = properties.get("ssl.key.password") or properties.get("ssl.keystore.password", "")
     with _jks_errors(location, "ssl.key.password, whose default is ssl.keystore.password"):
         key = jks.decrypt_key(entry.protected_key or b"", password)
-    # The plain key must not reach a disk. The buffer of a pipe takes a key of `jks.KEY_SIZE_MAX` without blocking.
+    _load_chain_and_key(context, _as_pem("CERTIFICATE", entry.certificates), _as_pem("PRIVATE KEY", [key]), "")
+
+
+def _load_chain_and_key(context: ssl.SSLContext, chain: str, key: str, passphrase: str) -> None:
+    """A plain key must not reach a disk, so it goes through a pipe."""
+    if len(key) > _PIPE_BYTES:
+        raise ValueError(f"the key has more than {_PIPE_BYTES} bytes: use a shorter one")
     read_end, write_end = os.pipe()
     with open(read_end, "rb"):
         with open(write_end, "w", encoding="ascii") as pipe:
-            pipe.write(_as_pem("PRIVATE KEY", [key]))
-        _load_chain(context, _as_pem("CERTIFICATE", entry.certificates), "", f"/dev/fd/{read_end}")
+            pipe.write(key)
+        _load_chain(context, chain, passphrase, f"/dev/fd/{read_end}")
 
 
 def _as_pem(label: str, values: Iterable[bytes]) -> str:
@@ -258,6 +290,19 @@ def _issuers_of(certificate: "Certificate", others: Iterable["Certificate"]) -> 
     return chain
 
 
+def _why_unopened(data: bytes, store: str, properties: Mapping[str, str]) -> str:
+    location = properties[f"{store}.location"]
+    if not pkcs12_mac.has_password(data, properties.get(f"{store}.password", "")):
+        return f"{location} cannot be opened: check {store}.password"
+    # keytool reads PKCS12 under the type JKS too, and only then accepts another password for the key.
+    return (
+        f"{location} cannot be opened, although {store}.password is right. Unlike Java, YAKt cannot read a PKCS12 "
+        "store whose key has its own password, or an unusual cipher. Copy it into a store with one password, and name "
+        f"the new file: {_conversion(location)} -srcstoretype JKS -srcalias ALIAS -srckeypass KEY_PASSWORD "
+        "-destkeypass NEW_STORE_PASSWORD"
+    )
+
+
 def _pkcs12_to_pem(data: bytes, store: str, properties: Mapping[str, str], passphrase: str | None) -> str:
     """The certificates of a store; with a `passphrase` also its key, encrypted with that."""
     try:
@@ -271,7 +316,7 @@ def _pkcs12_to_pem(data: bytes, store: str, properties: Mapping[str, str], passp
         password = properties.get(f"{store}.password", "").encode() or None
         key, own, others = pkcs12.load_key_and_certificates(data, password)
     except ValueError:
-        raise ValueError(f"{properties[f'{store}.location']} cannot be opened: check {store}.password") from None
+        raise ValueError(_why_unopened(data, store, properties)) from None
     if passphrase is not None and own is not None and data.count(_KEY_BAG) > 1:
         _warn_of_several_keys(properties[f"{store}.location"], own.subject.rfc4514_string())
         others = _issuers_of(own, others)
