@@ -183,8 +183,5 @@ def test_a_broker_whose_files_were_only_moved_aside_comes_back_with_its_id(patte
     edit(MANIFEST, '"12@b2"', '"12@b2", "13@b3"')
     for path, aside in moved.items():
         aside.rename(path)
-    if len(patterns) > 1:  # Without its certificate too, the broker has counted as decommissioned.
-        assert "take its id out of removed_ids" in init("--update", status=1)
-        edit(MANIFEST, "removed_ids = [13]", "removed_ids = []")
     assert "warning" not in init("--update")
     assert servers()[13] == "b3"

@@ -103,7 +103,7 @@ def checked(layout: Layout, option: str) -> Layout:
     if repeated := [server_id for server_id, count in uses.items() if count > 1]:
         advice = "give each its own"
         if repeated[0] in layout.removed_ids & {broker.id for broker in layout.brokers}:
-            advice += ". If this is the same broker, whose files you have put back, take its id out of removed_ids"
+            advice += ". If this is the same broker, put its files back, or take its id out of removed_ids"
         raise refusal(f"{option}: another server has or had the id {repeated[0]}: {advice}")
     _check_distinct(option, layout.nodes)
     _check_distinct(option, layout.brokers)

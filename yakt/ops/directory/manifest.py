@@ -123,8 +123,13 @@ def _is_similar(written: str, known: str) -> bool:
     return SequenceMatcher(None, written.lower(), known).ratio() >= _SIMILARITY_MIN
 
 
-def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
-    """The cluster, and whether the file has its current servers and not only the first. Raises ConfigError."""
+def parse_manifest(
+    directory: Path, text: str | None, broker_ids_with_files: Collection[int] = ()
+) -> tuple[Layout, bool]:
+    """The cluster, and whether the file has its current servers and not only the first. Raises ConfigError.
+
+    A removed broker returns if the user puts back both its entry and its files.
+    """
     path = directory / MANIFEST
     if text is None:
         advice = f"name the directory that `yakt init` wrote for the cluster. If the file is lost, {IF_LOST}"
@@ -135,11 +140,13 @@ def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
         first = plan_cluster(directory, cluster.id, cluster.release_version, cluster.hosts, cluster.brokers)
         if (current := manifest.current) is None:
             return first, False
+        brokers = _servers("brokers", current.brokers)
+        returned_ids = {broker.id for broker in brokers if broker.id in broker_ids_with_files}
         layout = attrs.evolve(
             first,
             nodes=_servers("nodes", current.nodes),
-            brokers=_servers("brokers", current.brokers),
-            removed_ids=frozenset(current.removed_ids),
+            brokers=brokers,
+            removed_ids=frozenset(current.removed_ids) - returned_ids,
             rotation=current.rotation,
         )
         return checked(layout, "[current]"), True

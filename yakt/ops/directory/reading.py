@@ -22,7 +22,7 @@ from yakt.ops.directory.paths import (
 )
 from yakt.ops.directory.recovery import adoption, corrections, old_backups, old_records
 from yakt.ops.directory.recovery.corrections import Correction
-from yakt.ops.directory.server_files import node_configs
+from yakt.ops.directory.server_files import brokers_with_files, node_configs, removed_node_ids
 
 
 @attrs.frozen(kw_only=True)
@@ -91,7 +91,8 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
     manifest = files.get(MANIFEST)
     if manifest is None and may_rebuild:
         manifest = adoption.rebuild_manifest(path, files)
-    listed, is_current = parse_manifest(path, manifest)
+    broker_ids = {broker.id for broker in brokers_with_files(files)} - removed_node_ids(files)
+    listed, is_current = parse_manifest(path, manifest, broker_ids)
     if not may_have_other_id:
         _check_cluster_id(listed, files)
     if recorded and not is_current:
