@@ -346,6 +346,8 @@ def test_a_missing_or_empty_keytab_is_refused_only_if_the_broker_logs_in_with_it
 def test_nobody_is_advised_to_copy_another_brokers_key(goal, hosts, nodes):
     change(hosts, goal.brokers[1], missing_files=["/etc/kafka/broker11.pem"])
     append("rlmm.config.ssl.keystore.location=/etc/kafka/broker11.pem", "b2/server.properties")
+    assert "so name /etc/kafka/broker12.pem instead" in dry_run()
+    append("remote.log.storage.system.enable=true", "b2/server.properties")
     assert "so name /etc/kafka/broker12.pem instead" in refused()
 
 

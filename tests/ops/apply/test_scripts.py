@@ -255,9 +255,31 @@ def test_settings_count_as_unread_only_if_the_service_has_run_before_they_change
 
 
 @pytest.mark.parametrize("is_installed", [True, False])
-def test_a_venv_that_only_other_wheels_need_fails_with_the_advice_to_move_them(is_installed):
+def test_a_node_keeps_its_venv_with_a_warning_if_only_other_wheels_need_a_new_one(is_installed):
     release = create_venv("yakt", "0.10.0") if is_installed else "0.10.0 other"
     write("run/yakt-apply/stage-run/yakt/node.toml")
-    printed = run(f"find_python() {{ false; }}; build_venv '{release}' wheel; echo built", GOAL.nodes[0])
-    assert ("the host lacks Python" in printed[0], "built" in printed) == (True, False)
-    assert ("leave out --wheel, or move those wheels" in printed[-1]) == is_installed
+    write("run/yakt-apply/stage-run/yakt/wheels/wheel")
+    host = "OFFERS=h11; find_python() { false; }; differences_in() { echo h11; }"
+    printed = run(f"{host}; build_venv '{release}' wheel; has_declined_offers $SOFTWARE; echo kept", GOAL.nodes[0])
+    assert "the host lacks Python" in printed[0]
+    assert (printed[0].startswith("yakt: warning: "), "kept" in printed) == (is_installed, is_installed)
+
+
+def test_a_service_has_own_start_steps_only_if_they_could_supply_a_file():
+    start = "ExecStart={ path=/k/bin/kafka-server-start.sh ; argv[]=/k/bin/kafka-server-start.sh /file"
+    [ours] = re.findall("ExecStartPre=-(.*)", script_input._packaged("kafka.service"))
+    plain = [start, f"ExecStartPre={{ argv[]={ours}", "BindPaths=", "Requires=-.mount", "Wants=yakt.service a.target"]
+    own = [f"{start} --override a=b", "ExecStart={ path=/wrapper", "ExecStartPre={ path=/fetch", "Wants=keys.service"]
+    calls = (f"systemctl() {{ echo '{line}'; }}; has_own_start_steps && echo own || echo plain" for line in plain + own)
+    assert run("\n".join(calls)) == ["plain"] * len(plain) + ["own"] * len(own)
+
+
+def test_only_a_young_process_that_names_the_missing_settings_loops():
+    def loops(command, started):
+        return run(f'EXEC_START="{command}"; start_time() {{ echo {started}; }}; loops_without_settings; echo yes')
+
+    assert loops("start $SETTINGS", "now") == ["yes"]
+    assert loops("start $SETTINGS", "yesterday") == []
+    assert loops("wrapper", "now") == []
+    write("etc/kafka/server.properties")
+    assert loops("start $SETTINGS", "now") == []

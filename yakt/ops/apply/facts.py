@@ -60,6 +60,10 @@ class Found:
     has_machine_record: bool = False
     has_stray_process: bool = False
     """Whether the server runs outside its service."""
+    loops_without_settings: bool = False
+    """Whether the process has only just started, with a settings file that does not exist. It cannot serve anybody."""
+    has_own_start_steps: bool = False
+    """Whether a broker's service has commands or mounts that can change which files Kafka finds."""
     release: Release | None = None
     replaced_packages: Sequence[str] = ()
     """What the wheels beside YAKt's would change in a node's venv, such as "h11 0.16.0 instead of 0.14.0"."""

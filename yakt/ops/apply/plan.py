@@ -111,15 +111,28 @@ class Plan:
         """The files that best tell how the server has run, or would if it is new. None if no host has such files.
 
         Those are its own, unless its host lacks them or has got them by hand since its start. Then those on its earlier
-        host count, and otherwise those of another server with its role.
+        host count, and otherwise those of another server with its role. A server that stays down may have missed edits.
         """
         if self._has_reliable_setup(server):
             return self.own_setup(server)
         reliable = [
-            other for other in self.facts.found if other.role == server.role and self._has_reliable_setup(other)
+            other
+            for other in self.facts.found
+            if other.role == server.role
+            and self._has_reliable_setup(other)
+            and (other.id == server.id or not self.stays_down(other))
         ]
         nearest = min(reliable, key=lambda other: (other.id != server.id, other.id), default=None)
         return None if nearest is None else self.own_setup(nearest)
+
+    def stays_down(self, server: Server) -> bool:
+        """Whether the server is known to be down, and the run does not start it."""
+        if server in self.goal.servers and server not in self.left_out:
+            return False
+        if server in self.facts.found:
+            found = self.facts.found[server]
+            return not found.is_running and not found.has_stray_process
+        return server.role == BROKER and self.facts.quorum is not None and not self.facts.quorum.is_serving(server.id)
 
     def _has_reliable_setup(self, server: Server) -> bool:
         found = self.facts.found.get(server)
@@ -216,7 +229,8 @@ def _kept_files(goal: Goal, server: Server, found: Found, ledger: Ledger) -> lis
 
 def _is_stranger(goal: Goal, server: Server, facts: Facts, ledger: Ledger) -> bool:
     found = facts.found[server]
-    return (found.is_running or found.has_stray_process) and not _is_of_this_cluster(goal, server, found, ledger)
+    may_serve = found.is_running and not found.loops_without_settings
+    return (may_serve or found.has_stray_process) and not _is_of_this_cluster(goal, server, found, ledger)
 
 
 def _switch(goal: Goal, server: Server, found: Found, kept: Sequence[Path], *, is_new_cluster: bool) -> Switch | None:

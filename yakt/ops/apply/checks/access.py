@@ -96,7 +96,9 @@ def harms(plan: Plan) -> Iterator[Harm]:
         yield from brokers_at_nodes.harms_at(node)
 
     admin_at_brokers = _Judge(plan, _ADMIN_AT_BROKERS, _listener_with_certificates, administrator)
-    followers = _Judge(plan, _BROKERS_AT_BROKERS, _broker_listener, _brokers(plan, listeners.login_at_brokers))
+    has_followers = len(plan.goal.brokers) + len(plan.unlisted_broker_ids) > 1
+    replication = _BROKERS_AT_BROKERS if has_followers else _BROKERS_AT_BROKERS._replace(accepted_by=None)
+    followers = _Judge(plan, replication, _broker_listener, _brokers(plan, listeners.login_at_brokers))
     for leader in plan.brokers:
         yield from _opened_broker(plan, leader)
         yield from admin_at_brokers.harms_at(leader)
@@ -112,8 +114,9 @@ def _brokers(plan: Plan, login_of: Callable[[Setup], Login]) -> list[_Client]:
         if is_switched and plan.facts.found[broker].is_running:
             old_login = login_of(plan.facts.found[broker].setup)
 
-        # A broker that has never run can get its ACL after the nodes have started.
-        clients.append(_Client(old_login, new_login, is_switched, is_in_use=broker.id in plan.ids_with_data))
+        # A broker that has never run, or that stays down, can get its ACL or its new file later.
+        is_in_use = broker.id in plan.ids_with_data and not plan.stays_down(broker)
+        clients.append(_Client(old_login, new_login, is_switched, is_in_use))
     return clients
 
 

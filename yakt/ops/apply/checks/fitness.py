@@ -20,6 +20,9 @@ from yakt.ops.directory import broker_files
 from yakt.ops.directory.installation import NODE
 from yakt.ops.directory.own_files import source_of
 
+_RUNTIME_DIRECTORIES = ("/run", "/var/run", "/dev", "/proc")
+"""A file there may exist only while the service runs, or only for its processes, as with `LoadCredential=`."""
+
 
 def problems(plan: Plan, server: Server) -> Iterator[str]:
     """Only a server that the run starts, restarts or reloads is judged."""
@@ -27,12 +30,16 @@ def problems(plan: Plan, server: Server) -> Iterator[str]:
         found = plan.facts.found[server]
         yield from (fault.text for fault in _faults_of_files(plan, server) if fault.is_refused)
         yield from _too_old_kafka(plan, server, found)
-        yield from _stray_directories(plan, server, found)
+        if not found.has_own_start_steps:
+            yield from _stray_directories(plan, server, found)
 
 
 def doubts(plan: Plan, server: Server) -> Iterator[str]:
     """The faults in the files of a server that the run switches, with which the server can still start."""
-    return (fault.text for fault in _faults_of_files(plan, server) if not fault.is_refused)
+    found = plan.facts.found[server]
+    yield from (fault.text for fault in _faults_of_files(plan, server) if not fault.is_refused)
+    if found.has_own_start_steps:
+        yield from (f"{text}, unless the service does that" for text in _stray_directories(plan, server, found))
 
 
 def kept_file_warnings(plan: Plan, server: Server) -> Iterator[str]:
@@ -55,12 +62,13 @@ class _Fault(NamedTuple):
 
 def _faults_of_files(plan: Plan, server: Server) -> Iterator[_Fault]:
     found = plan.facts.found[server]
-    needed = stores.needed_at_start(plan.goal.servers[server].properties)
+    needed = stores.needed_at_start(plan.goal.servers[server])
+    keytabs = stores.used_keytabs(plan.goal.servers[server].properties)
     for path, problem in _new_problems(plan, server, found).items():
         source = source_of(server.role, server.host, path)
         if path not in plan.kept_files.get(server, ()):
-            replaces_file = path in found.setup.files and path in plan.switches[server].files
-            yield _Fault(f"{source} {problem}", is_refused=replaces_file or path in needed or server.role == NODE)
+            replaces_keytab = path in keytabs and path in found.setup.files and path in plan.switches[server].files
+            yield _Fault(f"{source} {problem}", is_refused=replaces_keytab or path in needed or server.role == NODE)
         elif path in stores.problems(plan.goal.servers[server]):
             yield _Fault(f"the host's {path} {problem}", is_refused=True)
         else:
@@ -68,7 +76,11 @@ def _faults_of_files(plan: Plan, server: Server) -> Iterator[_Fault]:
 
     for missing in map(Path, found.missing_files):
         text = f"its {server.role.settings.name} names {missing}, which the host lacks"
-        yield _Fault(f"{text}: {_remedy(plan, server, missing)}", is_refused=missing in needed)
+        remedy = _remedy(plan, server, missing)
+        if found.has_own_start_steps or any(map(missing.is_relative_to, _RUNTIME_DIRECTORIES)):
+            yield _Fault(f"{text}. Unless the service supplies that file when it starts, {remedy}", is_refused=False)
+        else:
+            yield _Fault(f"{text}: {remedy}", is_refused=missing in needed)
 
 
 def _new_problems(plan: Plan, server: Server, found: Found) -> dict[Path, str]:

@@ -21,9 +21,9 @@ _PASSWORD_MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
 @attrs.frozen
 class Login:
-    """How a client connects. The certificate is in DER form. It and the user's name are None if they are unknown."""
+    """How a client connects. The certificate is in DER form. None stands for a value that is unknown."""
 
-    protocol: str
+    protocol: str | None
     certificate: bytes | None = None
     user: str | None = None
     listener: str = ""
@@ -45,6 +45,8 @@ class Listener:
 
     def principal_of(self, login: Login) -> str | None:
         """Empty for a client that cannot log in, and None if that is unknown."""
+        if login.protocol is None:
+            return None
         if login.protocol != self.protocol:
             return ""
         if self.protocol.startswith("SASL"):
@@ -94,17 +96,24 @@ def broker_listener(properties: Mapping[str, str], name: str) -> Listener | None
     has_plug_in = authorizer not in ("", _STANDARD_AUTHORIZER) or of_listener(
         properties, name, "principal.builder.class"
     )
-    if not properties or has_plug_in or "${" in super_users + mapping + name:
+    client_auth = of_listener(properties, name, "ssl.client.auth")
+    deciding = super_users + mapping + client_auth + properties.get(ALLOW_EVERYONE, "")
+    if not properties or has_plug_in or "${" in deciding or _known_protocol(properties, name) is None:
         return None
 
     rules = AccessRules(frozenset(user.strip() for user in super_users.split(";")), allows_everyone(properties))
-    asks_for_certificate = of_listener(properties, name, "ssl.client.auth").lower() in ("required", "requested")
+    asks_for_certificate = client_auth.lower() in ("required", "requested")
     return Listener(
         protocol="" if _lacks_listener(properties, name) else protocol_of(properties, name),
         mapping=mapping if asks_for_certificate else None,
         anonymous=ANONYMOUS,
         rules=rules if authorizer else None,
     )
+
+
+def _known_protocol(properties: Mapping[str, str], name: str) -> str | None:
+    is_from_provider = "${" in name + properties.get("listener.security.protocol.map", "")
+    return None if is_from_provider else protocol_of(properties, name)
 
 
 def _lacks_listener(properties: Mapping[str, str], name: str) -> bool:
@@ -138,5 +147,5 @@ def _login(broker: Setup, listener: str, mechanism_key: str) -> Login:
     jaas = properties.get(f"listener.name.{listener.lower()}.{mechanism.lower()}.sasl.jaas.config", "")
     user = re.search(r'\busername\s*=\s*"([^"\\$]+)"', jaas) if mechanism in _PASSWORD_MECHANISMS else None
     return Login(
-        protocol_of(properties, listener), broker.certificates.get(key_store), user[1] if user else None, listener
+        _known_protocol(properties, listener), broker.certificates.get(key_store), user[1] if user else None, listener
     )

@@ -14,7 +14,7 @@ from yakt.net.certificates import covers, expiry_of
 from yakt.net.chain import format_time
 from yakt.ops import certs
 from yakt.ops.apply.goal import Setup
-from yakt.ops.command_config import jks
+from yakt.ops.command_config import jks, kafka_pem, pkcs12_mac
 from yakt.ops.directory import broker_files, pem
 
 _KEYTAB_MAGICS = (b"\x05\x01", b"\x05\x02")
@@ -23,6 +23,8 @@ _PKCS12_VERSION = b"\x02\x01\x03"
 """A PKCS12 store starts with the integer 3, after the length of its sequence."""
 _PBES2 = bytes.fromhex("06092a864886f70d01050d")
 """The object identifier with which an encrypted key from a recent OpenSSL starts."""
+_PKCS8 = re.compile(rb"(?s)0.{1,3}\x02\x01\x000")
+"""A plain key in PKCS #8 starts with the version 0, and then the sequence that names its algorithm."""
 _KEYTAB = re.compile(r'keyTab *= *"([^"]+)"')
 _STARTS_WITHOUT_KEYTAB = re.compile(r'(?i)isInitiator *= *"?false|useTicketCache *= *"?true')
 """With one of these options, Java's Kerberos login can succeed without reading its keytab."""
@@ -66,17 +68,33 @@ def named_keytabs(properties: Mapping[str, str]) -> set[str]:
     return {path for value in properties.values() for path in _KEYTAB.findall(value)}
 
 
-def needed_at_start(properties: Mapping[str, str]) -> set[Path]:
-    """The stores, and the keytabs without which the broker cannot log in when it starts.
-
-    Kafka reads a listener's JAAS entry only under the name that has both the listener and the mechanism.
-    """
-    paths = named_stores(properties)
-    for listener in _kerberos_listeners(properties):
-        entry = properties.get(f"listener.name.{listener.lower()}.gssapi.sasl.jaas.config", "")
+def needed_at_start(setup: Setup) -> set[Path]:
+    """The stores that the broker certainly opens, and the keytabs without which it cannot log in when it starts."""
+    properties = setup.properties
+    names = [*broker_files.listener_names(properties), broker_files.controller_listener(properties)]
+    paths = {
+        path
+        for listener, _, path in used_stores({**properties, "listeners": ",".join(names)})
+        if not broker_files.of_listener(properties, listener, "ssl.engine.factory.class")
+    }
+    if setup.has_tiered_storage:
+        of_tiering = {key: value for key, value in properties.items() if key.startswith(("rlmm.", "remote.log."))}
+        paths.update(map(Path, named_stores(of_tiering)))
+    for entry in _kerberos_entries(properties):
         if not _STARTS_WITHOUT_KEYTAB.search(entry):
-            paths.update(_KEYTAB.findall(entry))
-    return set(map(Path, paths))
+            paths.update(map(Path, _KEYTAB.findall(entry)))
+    return paths
+
+
+def used_keytabs(properties: Mapping[str, str]) -> set[Path]:
+    """The keytabs with which the broker logs in, or checks its clients' tickets."""
+    return {Path(path) for entry in _kerberos_entries(properties) for path in _KEYTAB.findall(entry)}
+
+
+def _kerberos_entries(properties: Mapping[str, str]) -> Iterator[str]:
+    """Kafka reads a listener's JAAS entry only under the name that has both the listener and the mechanism."""
+    for listener in _kerberos_listeners(properties):
+        yield properties.get(f"listener.name.{listener.lower()}.gssapi.sasl.jaas.config", "")
 
 
 def _kerberos_listeners(properties: Mapping[str, str]) -> list[str]:
@@ -94,14 +112,19 @@ def _kerberos_listeners(properties: Mapping[str, str]) -> list[str]:
 
 
 def doubts(setup: Setup) -> Iterator[str]:
-    """What may be wrong with a broker's own PEM key stores, although some Java or some client could accept it."""
+    """What may be wrong with a broker's own PEM stores, although some Java or some client could accept it."""
     advertised = broker_files.advertised_listeners(setup.properties)
     hosts = dict(
         zip(broker_files.listener_names({"listeners": advertised}), broker_files.hosts_in(advertised), strict=True)
     )
     for listener, store, path in used_stores(setup.properties):
-        text = setup.files[path] if store == "ssl.keystore" and path in setup.own_paths else ""
-        if not pem.certificates(text):
+        saved = setup.files[path] if path in setup.own_paths else ""
+        text = kafka_pem.normalized(saved)
+        if 0 < len(pem.certificates(text)) < saved.count("BEGIN CERTIFICATE-"):
+            yield f"{path} has an incomplete or damaged certificate, which Kafka skips: copy the file again"
+        if any(line.count("BEGIN CERTIFICATE-") > 1 for line in saved.splitlines()):
+            yield f"{path} has several certificates on one line, of which Kafka reads only the last: add line breaks"
+        if store != "ssl.keystore" or not pem.certificates(text):
             continue
         description = certs.describe(text)
         host = hosts.get(listener)
@@ -129,7 +152,7 @@ def expiry_warning(text: str, now: float) -> str | None:
 
 
 def _ends(text: str) -> Iterator[float]:
-    for certificate in pem.certificates(text):
+    for certificate in pem.certificates(kafka_pem.normalized(text)):
         with suppress(ValueError, IndexError, StopIteration):
             yield expiry_of(ssl.PEM_cert_to_DER_cert(certificate))
 
@@ -152,6 +175,8 @@ def _store_problem(text: str, store: str, settings: Mapping[str, str], prefix: s
         if is_binary:
             actual = "JKS" if data.startswith(jks.MAGICS) else "PKCS12"
             return f"is binary, but the listener's store type is PEM: convert it, or set {prefix}{store}.type={actual}"
+        if "-BEGIN" in text and not re.search(r"-\s+\S", text):
+            return "has lost its line breaks, but Kafka needs white space after each BEGIN line: copy the file again"
         if password:
             return f"is a PEM file, for which Kafka refuses {store}.password: remove that setting"
         return (
@@ -167,18 +192,30 @@ def _store_problem(text: str, store: str, settings: Mapping[str, str], prefix: s
     return _pkcs12_problem(data, store, known[f"{store}.password"], prefix)
 
 
+def _as_kafka_reads(text: str) -> str:
+    """Kafka ignores the first words of a label, and so reads a key in PKCS #8 that is labelled as another kind."""
+    text = kafka_pem.normalized(text)
+    for key in pem.keys(text):
+        with suppress(ValueError):
+            if _PKCS8.match(base64.b64decode(key.split("-----")[2])):
+                text = text.replace(key, re.sub(r"(BEGIN|END) [A-Z ]*PRIVATE", r"\1 PRIVATE", key))
+    return text.replace("TRUSTED CERTIFICATE", "CERTIFICATE")
+
+
 def _ca_problem(text: str) -> str | None:
-    certificates = pem.certificates(text)
-    if not certificates or len(certificates) != text.count("-----BEGIN CERTIFICATE"):
-        return "has no certificate, or an incomplete one: copy the CA's certificate again"
+    certificates = pem.certificates(_as_kafka_reads(text))
+    if not certificates:
+        problem = "a damaged" if "BEGIN CERTIFICATE-" in text else "no"
+        return f"has {problem} certificate: copy the CA's certificate again"
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata="".join(certificates))
-    except (ssl.SSLError, TypeError, ValueError):  # The last two are raised for text that is not ASCII.
+    except (ssl.SSLError, ValueError):
         return "has a damaged certificate: copy the CA's certificate again"
     return None
 
 
 def _key_problem(text: str, password: str, prefix: str) -> str | None:
+    text = _as_kafka_reads(text)
     certificates = pem.certificates(text)
     keys = pem.keys(text)
     if not certificates or not keys:
@@ -228,9 +265,11 @@ def _jks_problem(
 
 
 def _pkcs12_problem(data: bytes, store: str, password: str, prefix: str) -> str | None:
-    """Only the extra `pkcs12` can open such a store. Without it, the store's length is checked."""
+    """Only the extra `pkcs12` can look for the key. Java opens more stores than that package does."""
     if _is_cut_short(data):
         return "is truncated or damaged: copy it again, as a binary file"
+    if password and password.isascii() and pkcs12_mac.has_password(data, password) is False:
+        return f"cannot be opened: check {prefix}{store}.password, or copy the file again"
     try:
         from cryptography.exceptions import UnsupportedAlgorithm
         from cryptography.hazmat.primitives.serialization import pkcs12
@@ -238,10 +277,8 @@ def _pkcs12_problem(data: bytes, store: str, password: str, prefix: str) -> str 
         return None
     try:
         lacks_key = bool(password) and pkcs12.load_pkcs12(data, password.encode()).key is None
-    except UnsupportedAlgorithm:
+    except (UnsupportedAlgorithm, ValueError):  # The key may have a password of its own.
         return None
-    except ValueError:
-        return f"cannot be opened: check {prefix}{store}.password, or copy the file again"
     return _WITHOUT_KEY if lacks_key and store == "ssl.keystore" else None
 
 

@@ -21,6 +21,7 @@ inspect_server() {
     if [ "$process" = running ] && is_stale; then fact stale; fi
     if [ -e "$SETTINGS" ] && has_unread_settings; then fact unread; fi
     if has_stray_process; then fact stray; fi
+    if [ "$process" = running ] && loops_without_settings; then fact loops; fi
     "inspect_$ROLE"
 }
 
@@ -28,7 +29,8 @@ inspect_broker() {
     [ -x "$SOFTWARE/bin/kafka-storage.sh" ] || fact lacks "Kafka in $SOFTWARE"
     id "$UNIT" > /dev/null 2>&1 || fact lacks "the user $UNIT"
 
-    fact kafka "$(kafka_version)"
+    starts_other_kafka || fact kafka "$(kafka_version)"
+    if has_own_start_steps; then fact steps; fi
     for file in $NEEDED_FILES; do [ -e "$file" ] || fact missing "$file"; done
     if [ -n "$OWN_FILES" ] && [ "$process" = running ] && ! { has_stamp && [ -e "$STAMP.own" ]; }; then
         # shellcheck disable=SC2044 # The names of own files have no line break.
@@ -45,6 +47,29 @@ inspect_broker() {
     if [ -n "$used" ] && [ "$(readlink -m "$used")" != "$(readlink -m "$SETTINGS")" ]; then
         fact lacks "a service $UNIT that reads $SETTINGS instead of $used"
     fi
+}
+
+# An older process may have read its settings before somebody deleted them.
+loops_without_settings() {
+    [ ! -e "$SETTINGS" ] || return 1
+    property ExecStart | grep -qF -e " $SETTINGS " ||
+        grep -qszxF -e "$SETTINGS" "/proc/$(property MainPID)/cmdline" || return 1
+    [ "$(property SubState)" = start-pre ] || [ "$(date -d "$(start_time)" +%s)" -gt "$(date -d '-1 minute' +%s)" ]
+}
+
+# Such steps are a wrapper, an override, an earlier command, a mount, or another service that this one pulls in.
+# The earlier command of our own unit only deletes libraries.
+has_own_start_steps() {
+    systemctl show -p ExecStart,ExecStartPre,ExecCondition,BindPaths,BindReadOnlyPaths,RootDirectory,RootImage \
+        -p Requires,Wants,BindsTo "$UNIT.service" |
+        sed -E -e '/^ExecStart=.*--override/b' -e '/^ExecStart=\{ path=[^ ]*kafka-server-start/d' \
+            -e '/^ExecStartPre=.*find [^ ]*cache.kafka. -maxdepth 1 /d' \
+            -e 's/(yakt|systemd-[^ ]*)\.service//g' -e '/^(Requires|Wants|BindsTo)=/{/\.service/!d}' | grep -q '=.'
+}
+
+starts_other_kafka() {
+    script=$(property ExecStart | sed -En 's|^\{ path=([^ ]*/bin/kafka-server-start\.sh) .*|\1|p')
+    [ -n "$script" ] && [ "$(readlink -m "$script")" != "$(readlink -m "$SOFTWARE/bin/kafka-server-start.sh")" ]
 }
 
 kafka_version() {

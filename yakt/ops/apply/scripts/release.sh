@@ -133,8 +133,10 @@ build_venv() {
     shift 2
     all_extras=$EXTRAS
     for extra in $(wanted_extras); do all_extras=$all_extras,$extra; done
-    python=$(find_python) ||
-        fail_to_build "$release" "the host lacks Python 3.11 or newer with venv: see docs/apply.md#what-the-hosts-need"
+    if ! python=$(find_python); then
+        keep_venv "$release" "the host lacks Python 3.11 or newer with venv: see docs/apply.md#what-the-hosts-need."
+        return
+    fi
 
     venv=$(mktemp -d "$SOFTWARE-${release% *}-XXXXXX")
     touch "$venv/.incomplete"
@@ -143,21 +145,23 @@ build_venv() {
         chmod -R a+rX "$venv"
         sync -f "$venv"
         rm "$venv/.incomplete"
-    else
-        venv=$(venv_for_rollback "$release") ||
-            fail_to_build "$release" \
-                "pip has failed. A host without a package index needs the wheels for yakt[$all_extras] beside YAKt's."
+    elif ! venv=$(venv_for_rollback "$release"); then
+        keep_venv "$release" \
+            "pip has failed. A host without a package index needs the wheels for yakt[$all_extras] beside YAKt's."
+        return
     fi
     record_declined_offers "$venv"
     rm -r "$STAGE/wheels"
     stage_venv "$venv"
 }
 
-# $2 says why the release $1 gets no venv. The wheels beside YAKt's may be a wanted fix, so the run cannot go on without it.
-fail_to_build() {
+# $2 says why the release $1 gets no new venv. A node that has this release goes on with its present packages.
+keep_venv() {
     [ "$(release_in "$SOFTWARE")" = "$1" ] || fail "$2"
-    fail "$2" "The node has this release already, and needs a new venv only for the wheels beside YAKt's." \
-        "To keep its present packages, leave out --wheel, or move those wheels to another directory."
+    echo "yakt: warning: $2 The node keeps its present packages." \
+        "To try the same wheels again, delete $SOFTWARE/.declined on the host."
+    record_declined_offers "$SOFTWARE"
+    rm -r "$STAGE/wheels"
 }
 
 # A rollback must not depend on pip, even if the wheels of a later release's dependencies lie beside the earlier one.
