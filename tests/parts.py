@@ -72,6 +72,7 @@ PARTS = {
         "tests/lifecycle/test_ordinary_hosts.py",
         "tests/lifecycle/test_printed_steps.py",
     ),
+    "retentions": ("tests/lifecycle/test_shorter_retentions.py",),
     "applications": ("tests/lifecycle/test_company.py",),
     "lifecycle": ("tests/lifecycle/",),
     "machines": ("tests/machines/",),

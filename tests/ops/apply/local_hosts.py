@@ -182,7 +182,10 @@ class LocalHosts:
     def forget_other_rolls(self):
         """A roll has no file."""
 
-    def roll(self, brokers, skipped_ids):
+    def retentions(self, brokers, *, is_patient):
+        return {}, dict.fromkeys(brokers, "a stand-in has no configs")
+
+    def roll(self, brokers, skipped_ids, expect, judge):
         for broker in brokers:
             self._restart(broker)
 

@@ -61,6 +61,9 @@ def nodes(goal, hosts, monkeypatch):
         brokers={broker.id: Registration(1, is_fenced=False) for broker in goal.brokers},
         tolerates=1,
     )
+    brokers = create_autospec(command.KafkaBrokers, instance=True)
+    brokers.retentions.side_effect = lambda asked, **_: ({}, dict.fromkeys(asked, "no answer"))
+    monkeypatch.setattr(command, "KafkaBrokers", lambda *_: brokers)
     monkeypatch.setattr(command, "LineCluster", lambda *_: nodes)
     monkeypatch.setattr(command._Run, "_check", lambda *_: None)
     return nodes

@@ -14,13 +14,16 @@ from yakt.ops.apply.checks.refusals import refusals
 from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, StoredDefaults, Voter
 from yakt.ops.apply.goal import Authority, Goal, Release, Server, Setup
 from yakt.ops.apply.plan import Action
-from yakt.ops.apply.ports import NotYetError, StoppedError
+from yakt.ops.apply.ports import NotYetError, ShorterRetentionError, StoppedError
 from yakt.ops.apply.rollout import Rollout
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.ledger import Ledger
+from yakt.ops.roll.retentions import Retentions
 
 CLUSTER_ID = "the-cluster"
 POLLS_MAX = 6
+RETENTION = "log.retention.ms"
+DAY_MS = 86_400_000
 
 
 class InterruptError(Exception):
@@ -41,12 +44,13 @@ def _setup_of(role, items):
     files = dict(items)
     lines = dict(line.split(" = ") for line in files.get(role.settings, "").splitlines())
     trusted = files.get(role.config / "ca.pem", "").split()
+    tiering = {"remote.log.storage.system.enable": "true"} if "tiered" in lines.get("some.edit", "") else {}
     return Setup(
         files=dict(files),
         id=int(lines["node.id"]) if lines else None,
         directories=lines.get("log.dirs", "").strip('"').split(),
         authorities=[Authority(name, float(name)) for name in trusted],
-        properties={"remote.log.storage.system.enable": "true"} if "tiered" in lines.get("some.edit", "") else {},
+        properties=lines | tiering,
     )
 
 
@@ -60,6 +64,7 @@ class Copy:
     retiring: frozenset = frozenset()
     edits: dict = attrs.Factory(lambda: {NODE: "first", BROKER: "first"})
     renewal: int = 0
+    retention_ms: int | str | None = None
     release: int = 0
     log_dirs: str = "/a"
     data: str = "/node"
@@ -90,6 +95,8 @@ class Copy:
             "log.dirs": f'"{self.log_dirs if role == BROKER else self.data}"',
             "some.edit": f'"{self.edits[role]}"',
         }
+        if role == BROKER and self.retention_ms is not None:
+            settings[RETENTION] = self.retention_ms
         return {
             role.settings: "".join(f"{key} = {value}\n" for key, value in settings.items()),
             role.config / "ca.pem": " ".join(map(str, self.authorities)),
@@ -136,6 +143,8 @@ class Unit:
     dropped_authorities: set = attrs.Factory(set)
     signer: str = ""
     trusted: tuple = ()
+    override_ms: int | None = None
+    rejects_stored: bool = False
 
     @property
     def open_disk(self):
@@ -158,6 +167,14 @@ class World:
         self.no_line_port = set()
         self.cut_off = set()
         """The servers that run, but do not reach the quorum."""
+        self.override_ms = None
+        """The retention that brokers get at their next start, whatever their files say."""
+        self.stored_ms = None
+        self.rejects_stored = False
+        self.mute_ids = set()
+        """The brokers that serve, but do not tell their retentions."""
+        self.asked_ids = []
+        self.warnings = []
         self.leader = 1
         self.now = 0
         self.actions = []
@@ -177,6 +194,7 @@ class World:
             goal=run.goal,
             hosts=run,
             cluster=run,
+            brokers=run,
             roller=run,
             progress=run,
             store=run.store,
@@ -184,6 +202,8 @@ class World:
             ledger=directory.ledger,
         )
         self.actions = []
+        self.asked_ids = []
+        self.warnings = []
         try:
             plan = rollout.survey()
             if reasons := refusals(plan, rollout.ledger):
@@ -191,6 +211,8 @@ class World:
             return ", ".join(f"{server} {why}" for server, why in rollout.carry_out(plan).left_out.items())
         except InterruptError:
             return "stopped: interrupted"
+        except ShorterRetentionError as exc:
+            return f"stopped: {exc}"
         except StoppedError as exc:
             assert rollout.has_changed_servers or not self.actions
             return f"stopped: {exc}"
@@ -208,7 +230,15 @@ class World:
                 self.format(server, path)
         unit.load(server)
         unit.loaded_release = unit.release
+        unit.override_ms = self.override_ms
+        unit.rejects_stored = self.rejects_stored
         unit.ready_at, unit.epoch = self.now + 2, next(self._numbers)
+
+    def retentions_of(self, broker):
+        unit = self.unit(broker)
+        static = unit.override_ms or setup_of(BROKER, unit.loaded).properties.get(RETENTION, 7 * DAY_MS)
+        stored = {"retention.ms": str(self.stored_ms)} if self.stored_ms and not unit.rejects_stored else {}
+        return Retentions({"retention.ms": str(static)} | stored, stored)
 
     def format(self, server, path):
         meta = {"node.id": str(server.id), "cluster.id": CLUSTER_ID, "directory.id": str(next(self._numbers))}
@@ -313,6 +343,9 @@ class _Run:
 
     def say(self, text):
         pass
+
+    def warn(self, text):
+        self.world.warnings.append(text)
 
     def wait(self, what, attempt, server=None):
         for _ in range(POLLS_MAX):
@@ -427,6 +460,19 @@ class _Run:
             self._harmless(lambda: self.world.crash(server))
         self._reach(server).files.pop(server.role.key(server.id), None)
 
+    def hold(self, brokers):
+        self.world.at_step()
+        failures = {broker: "the connection was lost" for broker in brokers if broker.host in self.world.no_ssh}
+        for broker in brokers:
+            if broker not in failures:
+                self.world.actions.append(f"hold {broker.id}")
+                self.world.unit(broker).service = Service.RETIRED
+                self.world.crash(broker)
+        return failures
+
+    def start_inputs(self, broker):
+        return str([self._reach(broker).files, self.world.override_ms, self.world.rejects_stored])
+
     def create_reserves(self, servers):
         for server in servers:
             self._reach(server)
@@ -455,7 +501,7 @@ class _Run:
         )
 
     def stored_defaults(self, broker_ids):
-        return StoredDefaults()
+        return StoredDefaults({RETENTION: str(self.world.stored_ms)} if self.world.stored_ms else {})
 
     def metadata_level(self):
         return 33
@@ -499,12 +545,21 @@ class _Run:
         if any(row.is_fenced for other, row in self.quorum().brokers.items() if other != broker.id):
             raise NotYetError("another broker is down")
 
+    # --- the brokers
+
+    def retentions(self, brokers, *, is_patient):
+        world = self.world
+        world.asked_ids += [broker.id for broker in brokers]
+        answering = [broker for broker in brokers if world.is_up(broker) and broker.id not in world.mute_ids]
+        answers = {broker: world.retentions_of(broker) for broker in answering}
+        return answers, {broker: "no answer" for broker in brokers if broker not in answers}
+
     # --- the roll
 
     def progress(self):
         return self.directory.rolls[self.roll_name]
 
-    def roll(self, brokers, skipped_ids):
+    def roll(self, brokers, skipped_ids, expect, judge):
         def require_serving():
             if any(row.is_fenced for other, row in self.quorum().brokers.items() if other not in skipped_ids):
                 raise NotYetError("a broker is down")
@@ -513,9 +568,11 @@ class _Run:
         for broker in brokers:
             if progress.get(broker.id) != "done":
                 self.wait("the roll", require_serving, broker)
+                expect([broker])
                 progress[broker.id] = "started"
                 self._switch(self.staged.pop(broker))
                 self.wait("the roll", require_serving, broker)
+                judge([broker], are_back=True)
                 progress[broker.id] = "done"
         self.world.at_step()
         progress.clear()

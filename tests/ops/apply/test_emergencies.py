@@ -64,6 +64,7 @@ def hosts(tmp_path, monkeypatch):
 
     monkeypatch.setattr(command, "LineCluster", begin_run)
     monkeypatch.setattr(command, "SshHosts", lambda *_: hosts)
+    monkeypatch.setattr(command, "KafkaBrokers", lambda *_: hosts)
     monkeypatch.setattr(command, "YaktRoll", lambda *_: hosts)
     monkeypatch.setattr(command, "PrintedProgress", lambda _: PrintedProgress(HANGS_S))
     monkeypatch.setattr(command._Run, "_check", lambda *_: None)  # It needs real brokers, and changes no status.

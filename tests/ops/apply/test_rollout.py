@@ -119,8 +119,8 @@ def test_a_bad_change_reaches_one_server_however_often_it_is_applied(world, dire
 
 
 def test_a_roll_that_has_objected_to_its_last_broker_judges_it_again(world, directory, monkeypatch):
-    def object_at_the_end(run, brokers, skipped_ids):
-        roll(run, brokers, skipped_ids)
+    def object_at_the_end(run, brokers, *others):
+        roll(run, brokers, *others)
         run.progress()[13] = "done"
         raise StoppedError("damage", brokers[-1])
 

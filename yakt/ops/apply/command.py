@@ -18,6 +18,7 @@ from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.net import open_files
 from yakt.ops.apply import directory_warnings, report
+from yakt.ops.apply.brokers import KafkaBrokers
 from yakt.ops.apply.checks import access, lost_records
 from yakt.ops.apply.checks.refusals import refusals
 from yakt.ops.apply.cluster import LineCluster
@@ -25,8 +26,9 @@ from yakt.ops.apply.git_history import committed_settings
 from yakt.ops.apply.goal import Goal
 from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.plan import Plan
-from yakt.ops.apply.ports import NotYetError, StoppedError
+from yakt.ops.apply.ports import NotYetError, ShorterRetentionError, StoppedError
 from yakt.ops.apply.progress import PrintedProgress
+from yakt.ops.apply.retention_guard import earlier_findings, unasked_brokers
 from yakt.ops.apply.roller import YaktRoll, broker_options, parse_roll_options
 from yakt.ops.apply.rollout import Rollout
 from yakt.ops.apply.wanted import goal_of
@@ -75,7 +77,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="extend",
         default=[],
         metavar="SETTING,…",
-        help="install your edits of these settings, even if they look like slips that delete records or change access",
+        help="install your edits of these settings, even if they look like slips that delete records or change access, "
+        "and go on if a broker starts with less of such a retention than the plan has announced",
     )
     parser.add_argument(
         "--timeout",
@@ -175,6 +178,7 @@ class _Run:
             goal=goal,
             hosts=hosts,
             cluster=cluster,
+            brokers=KafkaBrokers(directory, goal, arguments.program),
             roller=self._roller,
             progress=self._progress,
             store=partial(ledger.store, directory.layout.directory),
@@ -199,10 +203,14 @@ class _Run:
             self._ignore_own_files()
             self._roller.forget_other_rolls()
             plan = self._rollout.carry_out(plan)
+        except ShorterRetentionError as exc:
+            _complain(str(exc))
+            return TROUBLE
         except (YaktError, OSError) as exc:
             return self._report_failure(exc)
         except KeyboardInterrupt:
             _complain("interrupted. A server that is being switched will start again. To resume, repeat the command.")
+            self._warn_of_unasked_brokers()
             raise
         self._check(plan)
         if is_first_start and STEPS in self._directory.files:
@@ -217,7 +225,7 @@ class _Run:
         has_roll = any(state != "pending" for state in self._roller.progress().values())
         if has_roll:
             self._progress.say("brokers: resume the unfinished roll")
-        for line in report.harms(plan):
+        for line in (*report.harms(plan), *earlier_findings(self._goal, self._rollout.ledger)):
             self._progress.say(line)
         for line in report.lockouts(plan, self._directory.layout.rotation, self._directory.other_logins):
             self._progress.say(line)
@@ -246,7 +254,12 @@ class _Run:
                 return False
         return True
 
+    def _warn_of_unasked_brokers(self) -> None:
+        for warning in unasked_brokers(self._goal, self._rollout.ledger):
+            self._progress.warn(warning)
+
     def _report_failure(self, failure: YaktError | OSError) -> int:
+        self._warn_of_unasked_brokers()
         if isinstance(failure, StoppedError) and failure.server is not None:
             with suppress(StoppedError):  # The failure may be that the host is lost.
                 lines = self._hosts.journal(failure.server).splitlines()

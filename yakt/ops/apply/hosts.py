@@ -105,6 +105,21 @@ class SshHosts:
     def retire(self, server: Server, *, stops_service: bool) -> None:
         self._run(server, "retire_service" if stops_service else "", server.role.delete_key(server.id))
 
+    def hold(self, brokers: Sequence[Server]) -> dict[Server, str]:
+        failures = {}
+
+        def stop(broker: Server) -> None:
+            try:
+                self._run(broker, "hold_service")
+            except StoppedError as exc:
+                failures[broker] = str(exc)
+
+        self._in_parallel(stop, brokers)
+        return failures
+
+    def start_inputs(self, broker: Server) -> str:
+        return "".join(_facts(self._run(broker, 'fact inputs "$(start_inputs | sha256sum)"'))["inputs"])
+
     def create_reserves(self, servers: Sequence[Server]) -> None:
         def create(server: Server) -> None:
             if said := self._run(server, script_input.reserve_command(self._goal, server)).strip():

@@ -8,6 +8,7 @@ from yakt.metadata.records import AccessControlEntryRecord
 from yakt.ops.apply.facts import Found, Process, Quorum, StoredDefaults
 from yakt.ops.apply.goal import Server
 from yakt.ops.apply.plan import Switch
+from yakt.ops.roll.retentions import Retentions
 from yakt.ops.roll.roll_file import State
 
 _T = TypeVar("_T")
@@ -19,6 +20,15 @@ class StoppedError(YaktError):
     def __init__(self, message: str, server: Server | None = None) -> None:
         super().__init__(message)
         self.server = server
+
+
+class ShorterRetentionError(StoppedError):
+    """A broker has started with a loss that no plan has announced. The message has the whole remedy."""
+
+    def __init__(self, message: str, brokers: Collection[Server] = ()) -> None:
+        super().__init__(message)
+        self.brokers = brokers
+        """The brokers that were stopped just now."""
 
 
 class NotYetError(YaktError):
@@ -42,6 +52,12 @@ class Hosts(Protocol):
 
     def retire(self, server: Server, *, stops_service: bool) -> None:
         """Delete the server's key, and perhaps disable and stop its service."""
+
+    def hold(self, brokers: Sequence[Server]) -> dict[Server, str]:
+        """Stop these services, and disable them until their next switch. Returns the failures, and raises nothing."""
+
+    def start_inputs(self, broker: Server) -> str:
+        """A text that changes with the files of the broker, of its service and of its software."""
 
     def create_reserves(self, servers: Sequence[Server]) -> None:
         """Give each volume of these servers its reserve file, if it has room for one."""
@@ -84,14 +100,36 @@ class Cluster(Protocol):
         """`yakt whatif down` must call the broker's stop safe."""
 
 
+class Brokers(Protocol):
+    """The administrator's requests to the brokers themselves."""
+
+    def retentions(
+        self, brokers: Sequence[Server], *, is_patient: bool
+    ) -> tuple[dict[Server, Retentions], dict[Server, str]]:
+        """The answers, and why each other broker has given none. Only a patient call waits long for a slow broker."""
+
+
+class Judge(Protocol):
+    """The rollout's check of restarted brokers. Raises StoppedError."""
+
+    def __call__(self, brokers: Sequence[Server], *, are_back: bool) -> None:
+        """Called repeatedly while these brokers start, and with `are_back` before they get their leaderships."""
+
+
 class Roller(Protocol):
     """`yakt roll`, whose restart command is the prepared switch. Methods raise StoppedError."""
 
     def progress(self) -> Mapping[int, State]:
         """The brokers of an unfinished roll to the same files."""
 
-    def roll(self, brokers: Sequence[Server], skipped_ids: Collection[int]) -> None:
-        """Restart these brokers, or resume doing so."""
+    def roll(
+        self,
+        brokers: Sequence[Server],
+        skipped_ids: Collection[int],
+        expect: Callable[[Sequence[Server]], None],
+        judge: Judge,
+    ) -> None:
+        """Restart these brokers, or resume doing so. `expect` is called before each round, and `judge` after it."""
 
 
 class Progress(Protocol):
@@ -99,6 +137,9 @@ class Progress(Protocol):
 
     def say(self, text: str) -> None:
         """Report a step."""
+
+    def warn(self, text: str) -> None:
+        """Report a problem that stops nothing."""
 
     def wait(self, what: str, attempt: Callable[[], _T], server: Server | None = None) -> _T:
         """Repeat an attempt while it raises NotYetError. Raises StoppedError at the timeout."""

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
-from yakt.client.output import Output
+from yakt.client.output import Output, complain
 from yakt.metadata.printable import printable
 from yakt.ops.apply.goal import Server
 from yakt.ops.apply.ports import NotYetError, StoppedError
@@ -26,6 +26,9 @@ class PrintedProgress:
 
     def say(self, text: str) -> None:
         self._output.write(f"{printable(text)}\n")
+
+    def warn(self, text: str) -> None:
+        complain(f"yakt: warning: {printable(text)}")
 
     def wait(self, what: str, attempt: Callable[[], _T], server: Server | None = None) -> _T:
         waiting = f"Waiting for {what}" if server is None else f"{server}: waiting for {what}"

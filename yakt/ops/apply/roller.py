@@ -1,17 +1,21 @@
 """The real `ports.Roller`. The roll runs in this process, so that it cannot outlive the hosts' locks."""
 
 import argparse
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
+import trio
+
 from yakt.client.exit_status import DONE
+from yakt.errors import YaktError
 from yakt.metadata import recommended
 from yakt.net.address import Address
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.hosts import SshHosts
-from yakt.ops.apply.ports import StoppedError
+from yakt.ops.apply.ports import Judge, StoppedError
 from yakt.ops.directory import broker_files, merging
 from yakt.ops.directory.formats import digest
 from yakt.ops.directory.layout import BROKER_PORT
@@ -36,16 +40,41 @@ def broker_options(directory: ClusterDirectory, goal: Goal) -> Iterator[list[str
     text = directory.files.get(Path(ADMIN_DIRECTORY, "client.properties"), "")
     text = merging.with_property(text, "ssl.keystore.location", str(directory.login))
     text = merging.with_property(text, "ssl.truststore.location", str(directory.admin / CA_FILE))
-    addresses = [address for broker in goal.brokers if broker.host not in goal.skip for address in _at(goal, broker)]
+    addresses = [
+        address for broker in goal.brokers if broker.host not in goal.skip for address in addresses_of(goal, broker)
+    ]
     with NamedTemporaryFile(suffix=".properties", buffering=0) as file:
         file.write(text.encode(errors="surrogateescape"))
         yield ["--bootstrap-server", ",".join(map(str, addresses)), "--command-config", file.name]
 
 
-def _at(goal: Goal, broker: Server) -> list[Address]:
+def addresses_of(goal: Goal, broker: Server) -> list[Address]:
     """A broker whose port is being changed still listens on the usual one."""
     ports = dict.fromkeys([broker_files.inter_broker_port(goal.servers[broker].properties), BROKER_PORT])
     return [Address(broker.host, port) for port in ports]
+
+
+class _Guard:
+    """The roll's `RestartGuard`. The rollout's checks block, so they run in a thread."""
+
+    def __init__(self, brokers: Sequence[Server], expect: Callable[[Sequence[Server]], None], judge: Judge) -> None:
+        self.failure: YaktError | OSError | None = None
+        self._brokers = brokers
+        self._expect = expect
+        self._judge = judge
+
+    async def before_restart(self, broker_ids: Collection[int]) -> None:
+        await self._run(self._expect, broker_ids)
+
+    async def after_restart(self, broker_ids: Collection[int], *, are_back: bool) -> None:
+        await self._run(partial(self._judge, are_back=are_back), broker_ids)
+
+    async def _run(self, check: Callable[[Sequence[Server]], None], broker_ids: Collection[int]) -> None:
+        try:
+            await trio.to_thread.run_sync(check, [broker for broker in self._brokers if broker.id in broker_ids])
+        except (YaktError, OSError) as exc:
+            self.failure = exc
+            raise StoppedError("the check of the brokers' retentions has failed") from None
 
 
 class YaktRoll:
@@ -72,7 +101,13 @@ class YaktRoll:
             if file != self._file:
                 file.unlink()
 
-    def roll(self, brokers: Sequence[Server], skipped_ids: Collection[int]) -> None:
+    def roll(
+        self,
+        brokers: Sequence[Server],
+        skipped_ids: Collection[int],
+        expect: Callable[[Sequence[Server]], None],
+        judge: Judge,
+    ) -> None:
         words = ["--only", ",".join(str(broker.id) for broker in brokers)]
         if skipped_ids:
             words += ["--skip", ",".join(map(str, sorted(skipped_ids)))]
@@ -82,8 +117,9 @@ class YaktRoll:
         with broker_options(self._directory, self._goal) as connection:
             arguments = parse_roll_options([*words, *connection, *self._options], self._file)
             arguments.program = self._hosts.restart_command(brokers)
-            if roll_command.run(arguments) != DONE:
-                raise self._failure(brokers)
+            guard = _Guard(brokers, expect, judge)
+            if roll_command.run(arguments, guard) != DONE:
+                raise guard.failure or self._failure(brokers)
 
     def _failure(self, brokers: Sequence[Server]) -> StoppedError:
         progress = self.progress()

@@ -21,7 +21,17 @@ from yakt.ops.apply.checks.refusals import refusals
 from yakt.ops.apply.facts import Facts, Found, Process, Quorum, Registration, StoredDefaults
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Action, Plan, Switch, make_plan, with_files_of
-from yakt.ops.apply.ports import Cluster, Hosts, NotYetError, Progress, Roller, StoppedError
+from yakt.ops.apply.ports import (
+    Brokers,
+    Cluster,
+    Hosts,
+    NotYetError,
+    Progress,
+    Roller,
+    ShorterRetentionError,
+    StoppedError,
+)
+from yakt.ops.apply.retention_guard import RetentionGuard
 from yakt.ops.directory.installation import NODE
 from yakt.ops.directory.ledger import Ledger
 from yakt.ops.roll.rounds import TIERED_WATCH_S
@@ -36,6 +46,7 @@ class Rollout:
     _goal: Goal
     _hosts: Hosts
     _cluster: Cluster
+    _brokers: Brokers
     _roller: Roller
     _progress: Progress
     _store: Callable[[Ledger], None]
@@ -45,6 +56,7 @@ class Rollout:
     has_changed_servers: bool = False
     _prepared: dict[Server, Switch] = attrs.Factory(dict)
     _is_plan_outdated: bool = False
+    _guard: RetentionGuard = attrs.field(init=False)
 
     def survey(self) -> Plan:
         """Ask the hosts and the quorum, and change nothing."""
@@ -85,7 +97,17 @@ class Rollout:
 
     def carry_out(self, plan: Plan) -> Plan:
         """Returns the plan that remains, which has work only because of servers left out. Raises StoppedError."""
+        self._guard = RetentionGuard(
+            shown_plan=plan,
+            hosts=self._hosts,
+            cluster=self._cluster,
+            brokers=self._brokers,
+            progress=self._progress,
+            ledger=lambda: self.ledger,
+            save=self._save,
+        )
         self._remember(plan)
+        self._guard.resume()
         self._prepare(plan.switches.values())
         self._is_plan_outdated = plan.has_work  # The user's answer and the preparation can take long.
         first_quorum = plan.facts.quorum
@@ -95,6 +117,7 @@ class Rollout:
             self._repair_voters,
             self._change_voters,
             self._switch_voters,
+            self._guard.require_corrections,
             self._start_brokers,
             self._resume_roll,
             self._roll_brokers,
@@ -263,6 +286,8 @@ class Rollout:
         quorum = plan.facts.quorum or self._quorum()
         moved_ids = {server.id for server in plan.retirements}
         stopped = [broker for broker in plan.brokers if not plan.facts.found[broker].is_running]
+        serving = [broker for broker in plan.brokers if broker not in stopped and quorum.is_serving(broker.id)]
+        self._guard.judge(serving, are_back=True, outdated=plan.switches)
         self._start_and_await(plan, [broker for broker in stopped if broker.id not in moved_ids])
 
         # Fenced brokers may be about to return, or be the only ones with records in memory, so they take turns.
@@ -272,7 +297,7 @@ class Rollout:
             if broker in plan.switches and not self._quorum().is_serving(broker.id):
                 self._start_and_await(plan, [broker])
             else:
-                self._await_broker(broker, earlier=None)
+                self._await_brokers([broker], earlier={})
 
         # A broker that is down moves first, because stopping another may not be safe without it.
         for broker in sorted(plan.brokers, key=lambda broker: quorum.is_serving(broker.id)):
@@ -295,10 +320,10 @@ class Rollout:
         for broker in brokers:
             if any(old.id == broker.id for old in self._goal.departures):
                 self._progress.wait(f"the earlier process of {broker} to end", partial(self._require_fenced, broker))
+        self._guard.expect(plan, brokers)
         earlier = self._quorum().brokers
         self._switch(plan, brokers)
-        for broker in brokers:
-            self._await_broker(broker, earlier.get(broker.id))
+        self._await_brokers(brokers, earlier)
         self._watch_tiered_storage(plan, brokers)
 
     def _watch_tiered_storage(self, plan: Plan, started: Sequence[Server]) -> None:
@@ -326,19 +351,49 @@ class Rollout:
         if self._cluster.quorum().is_serving(broker.id):
             raise NotYetError("the broker is still unfenced; if it runs on its old host, stop its service there")
 
-    def _await_broker(self, broker: Server, earlier: Registration | None) -> None:
-        """A process that has just died can still be unfenced, so a start must show as a new epoch."""
+    def _await_brokers(self, brokers: Sequence[Server], earlier: Mapping[int, Registration]) -> None:
+        """Each broker is judged as soon as it answers, even if another one is slow, has failed, or keeps less."""
+        awaited = list(brokers)
+        losses: list[str] = []
+        failures: list[StoppedError] = []
 
-        def attempt() -> None:
-            self._require_running(broker)
-            registration = self._cluster.quorum().brokers.get(broker.id)
-            if registration is None or (earlier is not None and registration.epoch == earlier.epoch):
-                raise NotYetError("it has not registered")
-            if registration.is_fenced:
-                raise NotYetError("it is fenced")
+        def judge(asked: Sequence[Server], *, are_back: bool) -> None:
+            try:
+                self._guard.judge(asked, are_back=are_back)
+            except ShorterRetentionError as exc:
+                losses.append(str(exc))
+                awaited[:] = [broker for broker in awaited if broker not in exc.brokers]
 
-        self._progress.wait("it to serve", attempt, broker)
+        def attempt(broker: Server) -> None:
+            judge(awaited, are_back=False)
+            if broker not in awaited:
+                return
+            try:
+                self._require_serving(broker, earlier.get(broker.id))
+            except StoppedError as exc:
+                failures.append(exc)
+            else:
+                judge([broker], are_back=True)
+
         self._is_plan_outdated = True
+        try:
+            for broker in brokers:
+                self._progress.wait("it to serve", partial(attempt, broker), broker)
+        except StoppedError as exc:
+            failures.append(exc)
+        if losses:
+            raise ShorterRetentionError("\n".join([*map(str, failures), *losses]))
+        if failures:
+            raise failures[0]
+
+    def _require_serving(self, broker: Server, earlier: Registration | None) -> None:
+        """A process that has just died can still be unfenced, so a start must show as a new epoch."""
+        self._require_running(broker)
+        registration = self._cluster.quorum().brokers.get(broker.id)
+        if registration is None or (earlier is not None and registration.epoch == earlier.epoch):
+            raise NotYetError("it has not registered")
+        if registration.is_fenced:
+            raise NotYetError("it is fenced")
 
     def _require_former_brokers(self, plan: Plan, first_quorum: Quorum | None) -> None:
         """Each broker that served before the run must serve after it, even if the run has not touched that broker.
@@ -389,7 +444,7 @@ class Rollout:
         skipped_ids = members & {*(server.id for server in plan.left_out), *self._goal.removed_ids}
         self._progress.say(f"Restarting the brokers on {', '.join(broker.host for broker in brokers)} with yakt roll")
         try:
-            self._roller.roll(brokers, skipped_ids)
+            self._roller.roll(brokers, skipped_ids, partial(self._guard.expect, plan), self._guard.judge)
         except StoppedError as exc:
             self.has_changed_servers |= exc.server is not None
             raise

@@ -36,6 +36,29 @@ class OwnFile(NamedTuple):
         return f"{self.host}\0{self.path}\0{self.text}"
 
 
+class Expectation(msgspec.Struct, frozen=True):
+    """What a broker must keep after its start. The keys are those of `yakt.metadata.retention`."""
+
+    effective: dict[str, str]
+    """The broker's defaults before the start."""
+    stored: dict[str, str]
+    """The stored defaults at that time."""
+    is_binding: bool
+    """False if the broker has no records, or if only files tell what it has kept. A loss then gets only a warning."""
+    announced: dict[str, str] = {}
+    findings: dict[str, str] = {}
+    """The losses for which a run has stopped the broker, in words."""
+    inputs: str = ""
+    """A digest of all that the broker was known to read when it was stopped."""
+
+
+class LastAnswer(msgspec.Struct, frozen=True):
+    """A broker's defaults after its last start, and what its file and the stored defaults said at that time."""
+
+    effective: dict[str, str]
+    configured: dict[str, str]
+
+
 class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     """The contents of `admin/.applied`. A directory without that file has the defaults."""
 
@@ -49,6 +72,9 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     """The removed nodes and moved brokers whose old hosts need no further visit."""
     stage: str | None = None
     """The stage of the rotation that the last complete run has found on all hosts."""
+    expectations: dict[str, Expectation] = {}
+    """By the ids of the brokers that have yet to meet them. YAKt 0.11.0 ignores this field and the next."""
+    last_answers: dict[str, LastAnswer] = {}
 
     @property
     def is_applied(self) -> bool:

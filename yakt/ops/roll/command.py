@@ -19,6 +19,7 @@ from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments
 from yakt.ops.brokers.liveness import Prober
 from yakt.ops.brokers.terminal import add_format_arguments, run_until_signal
 from yakt.ops.roll.report import Report
+from yakt.ops.roll.retentions import RestartGuard, RetentionWarnings
 from yakt.ops.roll.roll_file import RollFile, open_roll_file
 from yakt.ops.roll.rolling import Roll, StoppedError
 from yakt.ops.roll.rounds import Only, Rules
@@ -144,14 +145,14 @@ def parse_seconds(text: str) -> float:
     return float(text) if re.fullmatch(r"[0-9]{1,9}(\.[0-9]+)?", text) else parse_duration_ms(text) / 1000
 
 
-def run(arguments: argparse.Namespace) -> int:
+def run(arguments: argparse.Namespace, guard: RestartGuard | None = None) -> int:
     """Roll the cluster, and return the exit status. Raises KeyboardInterrupt after Ctrl-C."""
     if (fault := _usage_fault(arguments)) is not None:
         arguments.refuse_usage(fault)
     report = Report(as_json=arguments.json, is_raw=arguments.raw)
     try:
         with open_roll_file(arguments.file, is_dry_run=arguments.dry_run) as file:
-            status = trio.run(_connect_and_roll, arguments, file, report)
+            status = trio.run(_connect_and_roll, arguments, file, report, guard)
     except YaktError as exc:
         complain(f"yakt: {printable(str(exc))}")
         return exc.exit_status if isinstance(exc, Unreachable | UsageError) else REFUSED
@@ -196,7 +197,9 @@ def _misplaced_option(arguments: argparse.Namespace) -> str | None:
     return None
 
 
-async def _connect_and_roll(arguments: argparse.Namespace, file: RollFile, report: Report) -> int:
+async def _connect_and_roll(
+    arguments: argparse.Namespace, file: RollFile, report: Report, guard: RestartGuard | None
+) -> int:
     """Returns the exit status. Raises YaktError only if nothing was restarted."""
     rules = Rules(
         only=_only(arguments.only),
@@ -211,6 +214,7 @@ async def _connect_and_roll(arguments: argparse.Namespace, file: RollFile, repor
             file=file,
             report=report,
             rules=rules,
+            guard=guard or RetentionWarnings(links, report),
             command=arguments.program,
             timeout_s=arguments.timeout,
             pause_s=arguments.pause,
@@ -218,6 +222,7 @@ async def _connect_and_roll(arguments: argparse.Namespace, file: RollFile, repor
         )
         async with trio.open_nursery() as nursery:
             nursery.start_soon(report.keep_bar)
+            nursery.start_soon(roll.keep_guarding)
             cause = await run_until_signal(roll.dry_run if arguments.dry_run else roll.run)
             nursery.cancel_scope.cancel()
     report.clear()
@@ -228,7 +233,7 @@ async def _connect_and_roll(arguments: argparse.Namespace, file: RollFile, repor
         raise cause
     report.stopped(f"interrupted by {cause.name}" if isinstance(cause, signal.Signals) else str(cause))
     report.totals()
-    if not arguments.dry_run:
+    if not arguments.dry_run and roll.objection is None:
         _advise(roll, file)
     if isinstance(cause, signal.Signals):
         return 128 + cause

@@ -40,11 +40,13 @@ from yakt.ops.roll.log_ends import find_losses, find_uncommitted, read_log_ends
 from yakt.ops.roll.report import Report
 from yakt.ops.roll.restart_command import check_commands, words_for
 from yakt.ops.roll.restarts import Restarts
+from yakt.ops.roll.retentions import RestartGuard, RetentionWarnings
 from yakt.ops.roll.roll_file import Before, Entry, RollFile
 from yakt.ops.roll.rounds import Check, RollRefusedError, Rules, Server
 from yakt.ops.roll.stop_watcher import StopWatcher, watching
 
 POLL_MIN_S, POLL_MAX_S = 0.1, 2.0
+GUARD_POLL_S = 0.5
 ROUNDING_MS = 20
 """Two reports of the same fetch can differ by this much, because a leader may derive the times from two clocks."""
 CHECK_AGE_MAX_S = 30.0
@@ -71,6 +73,9 @@ class Roll:
     _file: RollFile
     _report: Report
     _rules: Rules
+    _guard: RestartGuard = attrs.Factory(
+        lambda self: RetentionWarnings(self._prober.links, self._report), takes_self=True
+    )
     _command: Sequence[str]
     _timeout_s: float
     _pause_s: float
@@ -78,6 +83,9 @@ class Roll:
     """How long to watch a canary. None leaves that to `Check`."""
     restarts: Restarts | None = attrs.field(init=False, default=None)
     """The last round whose commands were started."""
+    objection: YaktError | None = attrs.field(init=False, default=None)
+    """Why the guard ends the roll."""
+    _guard_lock: trio.Lock = attrs.field(init=False, factory=trio.Lock)
     _selected: set[int] = attrs.field(init=False, factory=set)
     _servers: dict[int, Server] = attrs.field(init=False, factory=dict)
     """The servers as they were at the start, or before their restart."""
@@ -116,6 +124,24 @@ class Roll:
         if (reason := self._why_damaged(check) or self._why_unsettled(check)) or pending:
             raise StoppedError(reason or check.why_unsafe(pending))
 
+    async def keep_guarding(self) -> None:
+        """Run this beside `run`, whose checks and commands can take longer than a broker needs to delete records."""
+        while True:
+            await trio.sleep(GUARD_POLL_S)
+            if restarted := self._file.having("restarted"):
+                await self._consult(partial(self._guard.after_restart, are_back=False), restarted)
+
+    async def _consult(self, question: Callable[[list[int]], Awaitable[None]], ids: Collection[int]) -> None:
+        async with self._guard_lock:
+            try:
+                await question([one for one in sorted(ids) if self._server(one).role != "controller"])
+            except YaktError as exc:
+                self.objection = exc
+
+    def _require_no_objection(self) -> None:
+        if self.objection is not None:
+            raise StoppedError(str(self.objection))
+
     @property
     def _pending(self) -> set[int]:
         return self._selected - self._file.having("restarted", "done")
@@ -142,6 +168,7 @@ class Roll:
         self._handovers = Handovers(Admin(self._prober.links), self._report)
         deadline, pause_s = inf, POLL_MIN_S
         while True:
+            self._require_no_objection()
             cpu_before_s = time.process_time()
             try:
                 return await attempt()
@@ -207,6 +234,8 @@ class Roll:
         assert quorum is not None
         commands = {server: words_for(self._command, server) for server in servers}
         before = {server: await self._read_before(check, server.id) for server in servers}
+        await self._consult(self._guard.before_restart, [server.id for server in servers])
+        self._require_no_objection()
         with closing(Restarts(commands, len(quorum.reports), self._file, self._report)) as restarts:
             for server, watcher in restarts.watchers.items():
                 await watcher.connect()
@@ -279,6 +308,8 @@ class Roll:
             self._report.waiting(f"the pause of {self._pause_s:g} s has not ended")
             await trio.sleep(self._pause_s)
         check = await self._wait(partial(self._see_back, ids))
+        await self._consult(partial(self._guard.after_restart, are_back=True), ids)
+        self._require_no_objection()
         for one in ids:
             elected, unelected = await self._elect(check, one)
             self._file.change([one], state="done")

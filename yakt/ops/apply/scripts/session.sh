@@ -36,6 +36,18 @@ retire_service() {
     [ "$(property LoadState)" = not-found ] || disable_service
 }
 
+# The stop comes first, because a full disk can fail the rest. A disabled service stays down after a reboot.
+hold_service() {
+    systemctl stop --no-block "$UNIT.service"
+    retire_service
+}
+
+start_inputs() {
+    for file in $(files_read_at_start) $OWN_FILES $(property EnvironmentFiles | sed 's/ (ignore_errors=.*//'); do
+        if [ -e "$file" ]; then file_stamps "$file"; fi
+    done
+}
+
 show_journal() {
     journalctl --no-pager -q -o cat -n 3000 -u "$UNIT.service" | cut -c 1-600
 }
