@@ -182,6 +182,8 @@ class SshHosts:
             has_unread_settings=bool(facts["unread"]),
             has_machine_record=bool(facts["record"]),
             has_stray_process=bool(facts["stray"]),
+            loops_without_settings=bool(facts["loops"]),
+            has_own_start_steps=bool(facts["steps"]),
             release=Release(release[0], release[-1]) if release else None,
             replaced_packages=facts["replaced"],
             declined_packages=facts["declined"],
