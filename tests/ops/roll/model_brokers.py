@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from tests.ops.brokers.descriptions import NOW_MS, described, quorum
 from tests.ops.brokers.tails import Tail
 from yakt.kafka.error_codes import ErrorCode
-from yakt.kafka.messages import list_offsets, replicas, topics
+from yakt.kafka.messages import configs, list_offsets, replicas, topics
 from yakt.metadata.features import ELR_VERSION
 from yakt.ops.brokers.description import REPLICA_LAG, TIERED_STORAGE, Doubt
 from yakt.ops.brokers.liveness import Liveness
@@ -190,7 +190,10 @@ class ModelBrokers:
         return topics.ElectLeadersResponse(replica_election_results=(topic,))
 
     async def ask_broker(self, broker, _api, request):
-        """Answer ListOffsets."""
+        """Answer DescribeConfigs or ListOffsets."""
+        if isinstance(request, configs.DescribeConfigsRequest):
+            retention = configs.DescribedConfig("log.retention.hours", "168")
+            return configs.DescribeConfigsResponse(results=(configs.DescribeConfigsResult(configs=(retention,)),))
         results = []
         for asked in request.topics[0].partitions:
             one = self.partitions[asked.partition_index]
