@@ -108,7 +108,7 @@ function axisView(all) {
 }
 
 function caption(all) {
-  const { status, summary, past, pastError } = state;
+  const { summary, past, pastError } = state;
   const span = all[pointedAt + 1];
   if (pastError) return pastError;
   if (isTravelling()) return "Reading the log…";
@@ -119,8 +119,8 @@ function caption(all) {
       : "The log has no records, so there is no history to show.";
   if (past !== null) return `Showing the past: the state before offset ${number(past)}, ${moment(summary.time)}.`;
   if (line && !line.ok) return `There is no timeline: ${line.pairs.msg}.`;
-  const historyStart = line?.pairs.note?.split(". ")[0]; // The advice after it would not fit on the line. A history shows it.
-  return `Each bar counts metadata changes; amber bars include broker changes. Select a moment to see the cluster as it was.${lostPast(historyStart)}`;
+  // The advice would not fit.
+  return `Each bar counts metadata changes; amber bars include broker changes. Select a moment to see the cluster as it was.${lostPast(line?.pairs.note?.split(". ")[0])}`;
 }
 
 // --- picking a moment

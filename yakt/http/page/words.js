@@ -72,7 +72,7 @@ function leaderlessness({ health }) {
 
 export const sentence = (text) => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
-/** What a reply says about changes that the log no longer has, to be appended to another sentence. */
+/** A reply's note on deleted history, to follow a sentence. */
 export const lostPast = (note) => (note ? ` ${sentence(note)}` : "");
 
 /** The size of a group of `byWorstCondition`: "4 partitions", or "At least 4 partitions". */
