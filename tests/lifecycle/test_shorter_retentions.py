@@ -135,6 +135,7 @@ def check_override(cluster):
     printed = apply_until_stopped(cluster)
     assert "The broker stays stopped" in apply_until_stopped(cluster)
     set_service(cluster, YEAR_MS)
+    assert "would delete what it has deleted" in apply_until_stopped(cluster)
     follow_advice(cluster, printed)
 
 

@@ -187,7 +187,7 @@ class World:
     def at(self, server_id):
         return [server for server in self.units if server.id == server_id][-1]
 
-    def apply(self, directory, **options):
+    def apply(self, directory, *, is_unattended=False, **options):
         """The problem that has ended the run; "" if there was none."""
         run = _Run(self, directory, directory.goal(**options))
         rollout = Rollout(
@@ -200,6 +200,7 @@ class World:
             store=run.store,
             committed_settings=lambda *_: [],
             ledger=directory.ledger,
+            is_unattended=is_unattended,
         )
         self.actions = []
         self.asked_ids = []

@@ -190,3 +190,56 @@ def test_a_shortening_from_another_copy_outdates_the_last_answers():
     done(world, directory.clone())
     crash(world, BROKER_IDS)
     done(world, directory)
+
+
+@pytest.mark.parametrize("way_on", ["--empty-disk", "--accept", "confirmation"])
+def test_an_unattended_run_does_not_spread_what_a_stopped_broker_has_deleted(way_on):
+    world, directory = held()
+    world.override_ms = None
+    assert stopped(world, directory, is_unattended=True) == []
+    if way_on == "--empty-disk":
+        unit(world, 11).disks.clear()
+    options = {"--empty-disk": {"empty_disk": ["n1"]}, "--accept": {"accept": [RETENTION]}}.get(way_on, {})
+    assert done(world, directory, is_unattended=bool(options), **options)[-2:] == ROLL[1:]
+
+
+def test_deleting_the_rejected_default_does_not_clear_the_finding():
+    world, directory = renewed()
+    world.stored_ms = 1000 * DAY_MS
+    world.rejects_stored = True
+    stopped(world, directory)
+    world.stored_ms = None
+    assert stopped(world, directory) == ["start 11", "hold 11"]
+
+
+def test_another_brokers_short_retention_does_not_lower_what_is_expected_of_one_that_was_down():
+    world, directory = renewed()
+    crash(world, [12])
+    unit(world, 13).override_ms = world.override_ms = DAY_MS
+    assert stopped(world, directory) == ["start 12", "hold 12"]
+
+
+def test_an_announcement_ends_when_its_edit_is_taken_back():
+    world, directory = renewed()
+    directory.retention_ms = 30 * DAY_MS
+    world.override_ms = DAY_MS
+    stopped(world, directory)
+    directory.retention_ms = 365 * DAY_MS
+    world.override_ms = 60 * DAY_MS
+    assert stopped(world, directory) == ["start 11", "hold 11"]
+
+
+def test_all_brokers_of_a_parallel_round_are_judged(monkeypatch):
+    def roll_two(run, brokers, _skipped_ids, expect, judge):
+        expect(brokers[:2])
+        for broker in brokers[:2]:
+            run.progress()[broker.id] = "restarted"
+            run._switch(run.staged.pop(broker))
+            run.world.end_faults()
+        judge(brokers[:1], are_back=False)
+
+    world, directory = renewed()
+    world.override_ms = DAY_MS
+    monkeypatch.setattr("tests.ops.apply.model._Run.roll", roll_two)
+    assert world.apply(directory).count("To get them back") == 2
+    assert of_brokers(world.actions)[2:] == ["hold 11", "hold 12"]

@@ -269,7 +269,13 @@ def test_a_service_has_own_start_steps_only_if_they_could_supply_a_file():
     start = "ExecStart={ path=/k/bin/kafka-server-start.sh ; argv[]=/k/bin/kafka-server-start.sh /file"
     [ours] = re.findall("ExecStartPre=-(.*)", script_input._packaged("kafka.service"))
     plain = [start, f"ExecStartPre={{ argv[]={ours}", "BindPaths=", "Requires=-.mount", "Wants=yakt.service a.target"]
-    own = [f"{start} --override a=b", "ExecStart={ path=/wrapper", "ExecStartPre={ path=/fetch", "Wants=keys.service"]
+    plain.append(f"{start} --override broker.rack=ssl")
+    own = [
+        f"{start} --override log.dirs=/b",
+        "ExecStart={ path=/wrapper",
+        "ExecStartPre={ path=/fetch",
+        "Wants=keys.service",
+    ]
     calls = (f"systemctl() {{ echo '{line}'; }}; has_own_start_steps && echo own || echo plain" for line in plain + own)
     assert run("\n".join(calls)) == ["plain"] * len(plain) + ["own"] * len(own)
 

@@ -11,7 +11,7 @@ import trio
 from tests.ops.brokers.test_check import HOURS, MS, findings
 from tests.support.checking import check
 from yakt.image.effective_configs import ConfigSource, EffectiveConfig
-from yakt.kafka.client import ClientSettings, KafkaRefusalError
+from yakt.kafka.client import ClientSettings, KafkaRefusalError, SaslUser
 from yakt.kafka.messages import configs
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
@@ -47,6 +47,12 @@ async def test_no_further_controller_is_asked_unless_the_active_one_answers_as_a
     links = SimpleNamespace(ask_controller=AsyncMock(side_effect=answer))
     assert await read_copies(links, SimpleNamespace(leader=1, addresses={1: None, 2: None})) == {}
     assert links.ask_controller.call_count == 1
+
+
+async def test_no_password_is_tried_at_a_controller(monkeypatch):
+    monkeypatch.setattr("yakt.ops.brokers.broker_links.open_connection", AsyncMock(side_effect=AssertionError))
+    links = BrokerLinks([None], ClientSettings(user=SaslUser("PLAIN", "alice", "secret")))
+    assert await read_copies(links, SimpleNamespace(leader=1, addresses={1: None})) == {}
 
 
 @pytest.mark.slow

@@ -180,6 +180,7 @@ class _Run:
             cluster=cluster,
             brokers=KafkaBrokers(directory, goal, arguments.program),
             roller=self._roller,
+            is_unattended=_is_unattended(arguments),
             progress=self._progress,
             store=partial(ledger.store, directory.layout.directory),
             committed_settings=partial(committed_settings, directory.layout.directory, goal),
@@ -195,7 +196,7 @@ class _Run:
             raise StoppedError("\n".join(reasons))
         if self._arguments.dry_run:
             return TROUBLE if has_work or not self._is_old_key_rejected(plan) else self._conclude(plan)
-        if has_work and not self._arguments.yes and not _is_confirmed():
+        if has_work and not _is_unattended(self._arguments) and not _is_confirmed():
             raise StoppedError("the plan was not confirmed")
 
         is_first_start = plan.is_new_cluster
@@ -204,6 +205,7 @@ class _Run:
             self._roller.forget_other_rolls()
             plan = self._rollout.carry_out(plan)
         except ShorterRetentionError as exc:
+            self._warn_of_unasked_brokers()
             _complain(str(exc))
             return TROUBLE
         except (YaktError, OSError) as exc:
@@ -225,14 +227,15 @@ class _Run:
         has_roll = any(state != "pending" for state in self._roller.progress().values())
         if has_roll:
             self._progress.say("brokers: resume the unfinished roll")
-        for line in (*report.harms(plan), *earlier_findings(self._goal, self._rollout.ledger)):
+        findings = list(earlier_findings(self._goal, self._rollout.ledger))
+        for line in (*report.harms(plan), *findings):
             self._progress.say(line)
         for line in report.lockouts(plan, self._directory.layout.rotation, self._directory.other_logins):
             self._progress.say(line)
         of_directory = directory_warnings.warnings(self._directory, self._goal)
         for warning in (*of_directory, *report.file_warnings(plan, time.time()), *report.warnings(plan)):
             _complain(f"warning: {warning}")
-        return plan.has_work or has_roll
+        return plan.has_work or has_roll or bool(findings)
 
     def _ignore_own_files(self) -> None:
         """A user who adds a key store runs no `yakt init`, which would add its pattern too."""
@@ -299,9 +302,11 @@ class _Run:
         return TROUBLE
 
 
+def _is_unattended(arguments: argparse.Namespace) -> bool:
+    return bool(arguments.yes) or sys.stdin is None or not sys.stdin.isatty()
+
+
 def _is_confirmed() -> bool:
-    if sys.stdin is None or not sys.stdin.isatty():
-        return True
     print("Carry out this plan? [y/N] ", end="", file=sys.stderr, flush=True)
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 

@@ -43,6 +43,7 @@ class RetentionGuard:
     _progress: Progress
     _ledger: Callable[[], Ledger]
     _save: Callable[[Ledger], None]
+    _is_unattended: bool
 
     @property
     def _goal(self) -> Goal:
@@ -57,7 +58,9 @@ class RetentionGuard:
         self.judge(running, are_back=False, outdated=plan.switches)
 
     def require_corrections(self, plan: Plan) -> None:
-        """Raise ShorterRetentionError if a broker that was stopped would only start in the same way again."""
+        """Raise ShorterRetentionError if a broker that was stopped would only start in the same way again, or could
+        pass its deletions on to the other replicas without anybody having decided that.
+        """
         has_restarts = any(plan.facts.found[broker].is_running for broker in plan.brokers if broker in plan.switches)
         for broker, expectation in _with_findings(self._goal, self._ledger()):
             if broker in plan.left_out:
@@ -68,6 +71,12 @@ class RetentionGuard:
                 state = (
                     "The broker stays stopped, because its files, its service and the stored defaults are unchanged. "
                     f"If you have corrected something else, run `sudo touch {broker.role.settings}` on {broker.host}"
+                )
+                raise ShorterRetentionError(_message(self._goal, broker, expectation, state))
+            elif self._is_unattended and _would_start_with_its_data(plan, broker):
+                state = (
+                    "The broker stays stopped, because the other replicas would delete what it has deleted. To start "
+                    "it with its present data anyway, repeat the command at a terminal, without --yes"
                 )
                 raise ShorterRetentionError(_message(self._goal, broker, expectation, state))
 
@@ -98,7 +107,10 @@ class RetentionGuard:
                 is_witnessed = bool(broker in answers or last or of_peers)
                 is_binding = is_witnessed and _can_lose_records(plan, broker)
                 expectation = Expectation(dict(before.effective), dict(before.stored), is_binding)
-            announced = {**expectation.announced, **self._announced(plan, broker, expectation.stored)}
+
+            # What an interrupted run has announced counts only while the files still ask for it.
+            still_wanted = dict(expectation.announced.items() & self._in_file(broker).items())
+            announced = {**still_wanted, **self._announced(plan, broker, expectation.stored)}
             self._record(broker, replace(expectation, announced=announced))
 
     def _ask_peers(self, plan: Plan, brokers: Sequence[Server]) -> list[Retentions]:
@@ -146,6 +158,11 @@ class RetentionGuard:
         if to_stop:
             self._stop(to_stop, outdated)
 
+    def is_unjudged(self, broker: Server) -> bool:
+        """Whether the broker has neither met its expectation nor been found to miss it."""
+        expectation = self._expectation(broker)
+        return expectation is not None and not expectation.findings
+
     def _unannounced(self, broker: Server, expectation: Expectation, answer: Retentions) -> list[Loss]:
         if expectation.stored.keys() - answer.stored.keys():
             # Only the quorum can tell a default that somebody has deleted from one that the broker has dropped.
@@ -157,7 +174,11 @@ class RetentionGuard:
 
         before = Retentions(expectation.effective, expectation.stored)
         below_announced = {loss.key for loss in certain_losses(expectation.announced, answer.effective)}
-        losses = losses_by_restart(before, answer, self._in_file(broker))
+        unexplained = losses_by_restart(before, answer, self._in_file(broker))
+
+        # Deleting the stored default that a broker has rejected does not correct the finding.
+        all_losses = certain_losses(before.effective, answer.effective)
+        losses = [loss for loss in all_losses if loss in unexplained or loss.key in expectation.findings]
         return [loss for loss in losses if loss.key not in expectation.announced or loss.key in below_announced]
 
     def _let_pass(self, broker: Server, judged: Expectation, answer: Retentions | None) -> None:
@@ -240,22 +261,29 @@ def _unaccepted(goal: Goal, expectation: Expectation) -> list[str]:
 
 
 def _presumed(plan: Plan, broker: Server, last: LastAnswer | None, of_peers: Sequence[Retentions]) -> Retentions:
-    """What a broker that does not answer has kept: the least of its own values and those of other brokers.
+    """What a broker that does not answer has kept.
 
     Its last answer counts unless the setting has been changed since, perhaps from another copy of the directory.
+    Otherwise, the least of its file's value and of the other brokers' values counts.
     """
     stored = stored_values(plan, broker)
     setup = plan.former_setup(broker) or plan.goal.servers[broker]
     values = _known({**values_in_file(providers.resolved(setup)), **stored})
+    own = {}
     if last is not None:
-        values |= {
+        own = {
             key: value for key, value in last.effective.items() if values.get(key) in (None, last.configured.get(key))
         }
 
     for peer in of_peers:
         lower = {loss.key: peer.effective[loss.key] for loss in certain_losses(values, peer.effective)}
         values = {**peer.effective, **values, **lower}
-    return Retentions(values, stored)
+    return Retentions(values | own, stored)
+
+
+def _would_start_with_its_data(plan: Plan, broker: Server) -> bool:
+    found = plan.facts.found[broker]
+    return found.has_partitions and not found.is_running
 
 
 def _can_lose_records(plan: Plan, broker: Server) -> bool:

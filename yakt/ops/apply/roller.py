@@ -15,7 +15,7 @@ from yakt.metadata import recommended
 from yakt.net.address import Address
 from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.hosts import SshHosts
-from yakt.ops.apply.ports import Judge, StoppedError
+from yakt.ops.apply.ports import Judge, ShorterRetentionError, StoppedError
 from yakt.ops.directory import broker_files, merging
 from yakt.ops.directory.formats import digest
 from yakt.ops.directory.layout import BROKER_PORT
@@ -73,7 +73,8 @@ class _Guard:
         try:
             await trio.to_thread.run_sync(check, [broker for broker in self._brokers if broker.id in broker_ids])
         except (YaktError, OSError) as exc:
-            self.failure = exc
+            has_stopped_broker = isinstance(self.failure, ShorterRetentionError)
+            self.failure = ShorterRetentionError(f"{self.failure}\n{exc}") if has_stopped_broker else exc
             raise StoppedError("the check of the brokers' retentions has failed") from None
 
 

@@ -53,6 +53,7 @@ class Rollout:
     _committed_settings: Callable[[Mapping[Server, Found], Ledger], Sequence[str]]
     """The hosts' settings that the ledger lacks, but that a colleague has committed."""
     ledger: Ledger
+    _is_unattended: bool = False
     has_changed_servers: bool = False
     _prepared: dict[Server, Switch] = attrs.Factory(dict)
     _is_plan_outdated: bool = False
@@ -105,6 +106,7 @@ class Rollout:
             progress=self._progress,
             ledger=lambda: self.ledger,
             save=self._save,
+            is_unattended=self._is_unattended,
         )
         self._remember(plan)
         self._guard.resume()
@@ -445,10 +447,22 @@ class Rollout:
         self._progress.say(f"Restarting the brokers on {', '.join(broker.host for broker in brokers)} with yakt roll")
         try:
             self._roller.roll(brokers, skipped_ids, partial(self._guard.expect, plan), self._guard.judge)
+        except ShorterRetentionError as loss:
+            self._judge_rest_of_round(brokers, quorum, loss)
+            raise
         except StoppedError as exc:
             self.has_changed_servers |= exc.server is not None
             raise
         self.has_changed_servers = True
+
+    def _judge_rest_of_round(self, brokers: Sequence[Server], earlier: Quorum, loss: ShorterRetentionError) -> None:
+        """The brokers that were restarted together with a stopped one probably keep as little."""
+        progress = self._roller.progress()
+        begun = [broker for broker in brokers if progress.get(broker.id, "pending") != "pending"]
+        try:
+            self._await_brokers(list(filter(self._guard.is_unjudged, begun)), earlier.brokers)
+        except StoppedError as further:
+            raise ShorterRetentionError(f"{loss}\n{further}") from None
 
     # --- both
 

@@ -212,6 +212,9 @@ class BrokerLinks:
 
     async def ask_controller(self, address: Address, api: Api, request: Any) -> Any:
         """The response of a controller, with the login for the brokers. Only for reads. Raises KafkaError."""
+        if self._settings.user is not None:
+            # Failed logins raise alerts, and a node then delays the other logins from this host.
+            raise KafkaError(f"{address} is not asked, because a SASL login for the brokers may fail at a controller")
         sendable = (*SENDABLE, apis.FETCH_SNAPSHOT)  # The connection recognizes a controller by this request.
         settings = attrs.evolve(self._settings, role="controller", sendable=sendable)
         with closing(await open_connection(address, settings)) as connection:

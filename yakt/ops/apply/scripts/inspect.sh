@@ -57,12 +57,13 @@ loops_without_settings() {
     [ "$(property SubState)" = start-pre ] || [ "$(date -d "$(start_time)" +%s)" -gt "$(date -d '-1 minute' +%s)" ]
 }
 
-# Such steps are a wrapper, an override, an earlier command, a mount, or another service that this one pulls in.
-# The earlier command of our own unit only deletes libraries.
+# Such steps are a wrapper, an override of paths or listeners, an earlier command, a mount, or another service that this
+# one pulls in. The earlier command of our own unit only deletes libraries.
 has_own_start_steps() {
     systemctl show -p ExecStart,ExecStartPre,ExecCondition,BindPaths,BindReadOnlyPaths,RootDirectory,RootImage \
         -p Requires,Wants,BindsTo "$UNIT.service" |
-        sed -E -e '/^ExecStart=.*--override/b' -e '/^ExecStart=\{ path=[^ ]*kafka-server-start/d' \
+        sed -E -e '/^ExecStart=.*--override[ =]+[^ =]*([$]|dir|listener|protocol|sasl|ssl)/b' \
+            -e '/^ExecStart=\{ path=[^ ]*kafka-server-start/d' \
             -e '/^ExecStartPre=.*find [^ ]*cache.kafka. -maxdepth 1 /d' \
             -e 's/(yakt|systemd-[^ ]*)\.service//g' -e '/^(Requires|Wants|BindsTo)=/{/\.service/!d}' | grep -q '=.'
 }
