@@ -321,6 +321,14 @@ class KafkaCluster:
                 return state
             what = f"the wait for a change of {topic}:{partition}, which is {state},"
 
+    def coordinator(self, group: str) -> int:
+        """The id of the broker that coordinates a consumer group, or -1 while the group has no coordinator.
+
+        The group need not exist yet. Like a client's first request for a coordinator, the first call creates the topic
+        `__consumer_offsets`. It raises ValueError if too few brokers run for that.
+        """
+        return int(self._ask("coordinator()", "coordinator", group))
+
     def clean_logs(self) -> None:
         """Roll the segments of all topics, and run retention and compaction once. This also works without `strict`.
 
@@ -368,19 +376,26 @@ class KafkaCluster:
         error: str | None = None,
         count: int = 1,
         topic: str | None = None,
+        group: str | None = None,
         delay: float = 0,
     ) -> None:
         """Fail the next `count` requests of an API, counted across these brokers (by default, all brokers).
 
-        `api` and `error` are Kafka's names, such as "Produce" and "NOT_ENOUGH_REPLICAS"; the failed requests have no
-        effect. With the error "disconnect" they take effect, but the connection closes before the response. A `count`
-        of 0 cancels earlier calls for the API, or with `topic` only those for that topic.
+        `api` and `error` are Kafka's names, such as "Produce" and "NOT_ENOUGH_REPLICAS"; the failed requests are
+        refused. With the error "disconnect" they take effect, but the connection closes before the response. A `count`
+        of 0 cancels earlier calls for the API, or with `topic` or `group` only those for that topic or group.
+
+        An error that reports the state of a member or a transaction also brings that state about. For example,
+        UNKNOWN_MEMBER_ID removes the member from its group, and PRODUCER_FENCED aborts the producer's transaction.
+
+        With `group`, only requests about that consumer group count, so no other group's consumer can take the error.
 
         With `topic`, only requests about that topic count, and their other topics get no error. `delay` holds back the
         response for that many seconds; without an `error`, the request itself takes effect at once. Each topic of a
         request gets only the oldest call that fits it, so a `delay` with a large `count` hides later calls.
         """
-        self._ask("fail()", "fail", self._flat(ids) if ids else self.broker_ids, api, error, count, topic, delay)
+        broker_ids = self._flat(ids) if ids else self.broker_ids
+        self._ask("fail()", "fail", broker_ids, api, error, count, topic, group, delay)
 
     def logs(self, lines: int = LOG_LINES) -> str:
         """The last lines of the nodes' logs and of the brokers' log, which names the requests that they refused."""

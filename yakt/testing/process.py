@@ -76,10 +76,12 @@ class _Orders:
             case ["order", action, ids, wait]:
                 _report(f"order: {action} {' '.join(map(str, ids))}")
                 await self._order(action, ids, wait)
-            case ["fail", ids, str(api), str() | None as error, int(count), topic, int(delay) | float(delay)]:
-                order = fail_order(ids, api, error, count, topic=topic, delay_s=delay)
+            case ["fail", ids, str(api), str() | None as error, int(count), topic, group, int(delay) | float(delay)]:
+                order = fail_order(ids, api, error, count, topic=topic, group=group, delay_s=delay)
                 _report(f"order: fail {' '.join(map(str, ids))} {order.options}")
                 self.brokers.obey(order)
+            case ["coordinator", group]:
+                return await self.brokers.coordinator(group)
             case ["clean logs"]:
                 _report("order: clean logs")
                 await self.brokers.clean_logs()

@@ -128,6 +128,8 @@ class Call:
     failure: ErrorCode | None = None
     topic_failures: Mapping[str, ErrorCode] = attrs.Factory(dict)
     """Takes the place of `failure` if orders name topics of the request. `key` and `partition` raise these errors."""
+    group_failures: Mapping[str, ErrorCode] = attrs.Factory(dict)
+    """Takes the place of `failure` if orders name groups that the request lists. `group` raises these errors."""
     new_orders: Callable[[], Collection[object]] = tuple
     """Finds the orders to fail that fit a Fetch, but were given after its arrival."""
 
@@ -229,6 +231,8 @@ class Call:
     def group(self, group_id: str) -> StoredGroup | None:
         """A group that this broker coordinates, if it exists. Raises RequestError."""
         self.check_failure()
+        if code := self.group_failures.get(group_id):
+            raise RequestError(code)
         self.authorize(GROUP, group_id)
         return self.shared.coordinators.find(self.broker_id, group_id)
 

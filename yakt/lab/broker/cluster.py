@@ -20,6 +20,7 @@ from yakt.image.tables import Change
 from yakt.kafka import apis
 from yakt.kafka.listener import Connections, KafkaLimits
 from yakt.kafka.messages.cluster import FeatureUpdate, UpdateFeaturesRequest
+from yakt.kafka.messages.topics import CreateTopicsRequest
 from yakt.lab.broker import dispatch
 from yakt.lab.broker.access import Access
 from yakt.lab.broker.apis import FEATURES
@@ -28,12 +29,13 @@ from yakt.lab.broker.call import CONTROLLER_S, Shared
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.consumer_group import Topic
 from yakt.lab.broker.controller import ANONYMOUS, Controller
-from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, hash_of
 from yakt.lab.broker.free_memory import return_free_memory
+from yakt.lab.broker.handlers.metadata import automatic_topic
 from yakt.lab.broker.isr_changes import request_isr_changes
 from yakt.lab.broker.listener import Port
 from yakt.lab.broker.options import BrokerListener, listener_ports
-from yakt.lab.broker.orders import FailOrder, Failures
+from yakt.lab.broker.orders import FailOrder, Failures, check_group_id
 from yakt.lab.broker.replicas import Replicas
 from yakt.lab.broker.session import Session
 from yakt.lab.sessions.broker import BrokerPhase
@@ -229,6 +231,27 @@ class SimulatedBrokers:
         with trio.move_on_after(CONTROLLER_S):
             await self.controller.catch_up()
         await self._shared.cleaner.clean_logs()
+
+    async def coordinator(self, group_id: str) -> int:
+        """The broker that FindCoordinator names for a group, or -1 if there is none. Raises OrderError.
+
+        Like that request, this creates `__consumer_offsets` if necessary, and otherwise works without a controller.
+        """
+        check_group_id(group_id)
+        reason = "No controller has answered."
+        with trio.move_on_after(CONTROLLER_S):
+            if self.image.topics.get(OFFSETS_TOPIC) is None:
+                request = CreateTopicsRequest((automatic_topic(OFFSETS_TOPIC, self.layout.config),))
+                response = await self.controller.administer(apis.CREATE_TOPICS, request)
+                reason = response.topics[0].error_message or reason
+            await self.controller.catch_up()
+        homes = self._shared.partitions_of(OFFSETS_TOPIC)
+        if not homes:
+            raise OrderError(
+                f"no group has a coordinator, because {OFFSETS_TOPIC} cannot be created: {reason.rstrip('.')}; "
+                "start the brokers and nodes that are down"
+            )
+        return homes[hash_of(group_id) % len(homes)].row.leader
 
     async def wait_visible(self, order: Order) -> None:
         """Wait until clients can see all effects of a command. Dead brokers are fenced before their sessions expire."""

@@ -34,7 +34,7 @@ from yakt.lab.broker.handlers import (
     settings,
     transactions,
 )
-from yakt.lab.broker.orders import DISCONNECT, INJECTED, TOPIC_FIELDS, Failures
+from yakt.lab.broker.orders import DISCONNECT, GROUP_LIST_APIS, INJECTED, ONE_GROUP_APIS, TOPIC_FIELDS, Failures
 
 FORWARD_S = 60.0
 """How long a request waits for a controller, as at a real broker."""
@@ -130,20 +130,26 @@ async def answer(
 async def _obey(failures: Failures, body: Any, frame: bytes, call: Call) -> bytes | None:
     """Respond as the orders to fail demand, if there are any."""
     api = call.header.api
-    topics = _topics(body, call)
-    orders = failures.find(call.broker_id, api, topics)
+    items = _groups(body, call) if api in GROUP_LIST_APIS else _topics(body, call)
+    group = body.group_id if api in ONE_GROUP_APIS else None
+    orders = failures.find(call.broker_id, api, items, group=group)
     disconnects = any(order.failure == DISCONNECT for order in orders.values())
-    errors = {topic: order.failure for topic, order in orders.items() if isinstance(order.failure, ErrorCode)}
-    for topic in orders:
-        if not (disconnects and topic in errors):  # the client will not see this error, so its order stays
-            failures.take(call.broker_id, api, topic)
+    errors = {item: order.failure for item, order in orders.items() if isinstance(order.failure, ErrorCode)}
+    for item in orders:
+        if not (disconnects and item in errors):  # the client will not see this error, so its order stays
+            failures.take(call.broker_id, api, item, group)
+
     if orders.keys() == {None}:
         call = attrs.evolve(call, failure=errors.get(None))
     elif errors:
-        by_topic = {topic: code for topic in topics if (code := errors.get(topic if topic in orders else None))}
-        call = attrs.evolve(call, topic_failures=by_topic)
+        by_item = {item: code for item in items if (code := errors.get(item if item in orders else None))}
+        if api in GROUP_LIST_APIS:
+            call = attrs.evolve(call, group_failures=by_item)
+        else:
+            call = attrs.evolve(call, topic_failures=by_item)
     if api is apis.FETCH:
-        call = attrs.evolve(call, new_orders=partial(failures.find, call.broker_id, api, topics, failures.last_number))
+        call = attrs.evolve(call, new_orders=partial(failures.find, call.broker_id, api, items, failures.last_number))
+
     response = await (_forward(body, frame, call) if api.is_forwardable else _handle(body, call))
     if orders:
         await trio.sleep(max(order.delay_s for order in orders.values()))
@@ -161,6 +167,23 @@ def _topics(body: Any, call: Call) -> set[str]:
     if entries is None or (call.header.api is apis.METADATA and call.version == 0 and not entries):
         return {topic.name for topic in call.image.topics.rows()}
     return {call.topic_name(getattr(one, name_field), getattr(one, "topic_id", ZERO_UUID)) for one in entries}
+
+
+def _groups(body: Any, call: Call) -> set[str]:
+    """The groups that a request of one of the GROUP_LIST_APIS names."""
+    match call.header.api:
+        case apis.FIND_COORDINATOR if body.key_type != groups.GROUP_KEY:
+            return set()
+        case apis.FIND_COORDINATOR:
+            return set(body.coordinator_keys) or {body.key}
+        case apis.OFFSET_FETCH:
+            return {asked.group_id for asked in body.groups} or {body.group_id}
+        case apis.DESCRIBE_GROUPS:
+            return set(body.groups)
+        case apis.DELETE_GROUPS:
+            return set(body.groups_names)
+        case _:
+            return set(body.group_ids)
 
 
 async def _handle(body: Any, call: Call) -> bytes | None:

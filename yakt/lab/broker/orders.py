@@ -36,15 +36,38 @@ TOPIC_FIELDS = {
     CREATE_TOPICS: ("topics", "name"),
 }
 """The APIs that can fail for one topic: the field of a request that lists topics, and the field with each name."""
+ONE_GROUP_APIS = (
+    apis.JOIN_GROUP,
+    apis.SYNC_GROUP,
+    apis.HEARTBEAT,
+    apis.LEAVE_GROUP,
+    apis.CONSUMER_GROUP_HEARTBEAT,
+    apis.OFFSET_COMMIT,
+    apis.OFFSET_DELETE,
+    apis.ADD_OFFSETS_TO_TXN,
+    apis.TXN_OFFSET_COMMIT,
+)
+"""The APIs whose requests are about one group, which the field `group_id` names."""
+GROUP_LIST_APIS = (
+    apis.FIND_COORDINATOR,
+    apis.OFFSET_FETCH,
+    apis.DESCRIBE_GROUPS,
+    apis.CONSUMER_GROUP_DESCRIBE,
+    apis.DELETE_GROUPS,
+)
+"""The APIs whose requests can list several groups, each of which gets an error code of its own."""
 
 _HELP = """\
 Simulated brokers obey kill, stop, start, pause and resume too, and:
 
 lag WHO     they answer but copy nothing, so they leave the ISRs; start ends that
 fail WHO api=Produce error=NOT_ENOUGH_REPLICAS count=2
-            the next two such requests have no effect and get this error; with error=disconnect
+            the next two such requests are refused with this error; with error=disconnect
             they are carried out, and the connection closes instead of an answer; count=0 ends it;
-            topic=NAME fails only that topic; delay=SECONDS answers late, with or without an error
+            topic=NAME fails only that topic, and group=NAME only that consumer group;
+            delay=SECONDS answers late, with or without an error
+coordinator GROUP
+            shows which broker coordinates this consumer group
 clean logs  rolls all segments, and runs retention and compaction once
 
 WHO is one or more of: an id ({first}), a range ({first}-{last}), all, rack=r2, any=2 (two random ones).
@@ -60,8 +83,9 @@ def describe_orders(settings: SwarmSettings) -> str:
 class FailOrder:
     """The next `count` requests of an API fail, at whichever of these brokers they arrive.
 
-    With a `topic`, only requests about that topic count, and their other topics get no error. The response is held back
-    for `delay_s`. With a count of 0, earlier orders for this API (and topic, if given) no longer apply to the brokers.
+    With a `topic`, only requests about that topic count, and their other topics get no error. The same holds for a
+    `group`. The response is held back for `delay_s`. With a count of 0, earlier orders for this API (and topic and
+    group, if given) no longer apply to the brokers.
     """
 
     ids: tuple[int, ...]
@@ -71,6 +95,12 @@ class FailOrder:
     for_s: float | None = None
     topic: str | None = None
     delay_s: float = 0
+    group: str | None = None
+
+    @property
+    def item(self) -> str | None:
+        """The topic or group that fails among those that a request lists. None stands for all of them."""
+        return self.group if self.api in GROUP_LIST_APIS else self.topic
 
     @property
     def options(self) -> str:
@@ -80,6 +110,7 @@ class FailOrder:
             "error": getattr(self.failure, "name", self.failure),
             "count": self.count,
             "topic": self.topic,
+            "group": self.group,
             "delay": f"{self.delay_s:g}" if self.delay_s else None,
         }
         return " ".join(f"{key}={value}" for key, value in values.items() if value is not None)
@@ -94,6 +125,7 @@ def fail_order(
     *,
     topic: str | None = None,
     delay_s: float = 0,
+    group: str | None = None,
 ) -> FailOrder:
     """The order for an API and an error that have Kafka's names, in any case. Raises OrderError."""
     if count < 0:
@@ -106,7 +138,24 @@ def fail_order(
     found = by_name[_spelled(api, by_name, "API", "Produce")]
     if topic is not None:
         _check_topic(topic, found)
-    return FailOrder(tuple(ids), found, None if error is None else _failure(error), count, for_s, topic, delay_s)
+    if group is not None:
+        check_group_id(group)
+        _check_names_groups(found)
+    failure = None if error is None else _failure(error)
+    return FailOrder(tuple(ids), found, failure, count, for_s, topic, delay_s, group)
+
+
+def check_group_id(group: object) -> None:
+    """Raise OrderError unless this can be the id of a group."""
+    if not isinstance(group, str) or not group:
+        raise OrderError(f"group={group!r} is not the id of a group; give the consumers' group.id")
+
+
+def _check_names_groups(api: Api) -> None:
+    supported = ONE_GROUP_APIS + GROUP_LIST_APIS
+    if api not in supported:
+        names = ", ".join(one.name for one in supported)
+        raise OrderError(f"{api.name} cannot fail for one group; leave out group=, or choose one of {names}")
 
 
 def _failure(error: str) -> Failure:
@@ -147,7 +196,7 @@ def read_order(text: str, settings: SwarmSettings, random: RandomFloat) -> Order
     others = []
     for word in words:
         key, _, value = word.partition("=")
-        if key.lower() in ("api", "error", "count", "topic", "delay"):
+        if key.lower() in ("api", "error", "count", "topic", "group", "delay"):
             options[key.lower()] = value
         else:
             others.append(word)
@@ -155,8 +204,8 @@ def read_order(text: str, settings: SwarmSettings, random: RandomFloat) -> Order
     has_effect = options.get("error") or "delay" in options or count == "0"
     if not (others and options.get("api") and has_effect and count.isascii() and count.isdigit() and len(count) < 10):
         raise OrderError(
-            "fail needs brokers, an API and an error or a delay, and may have a count and a topic; for instance: "
-            "fail all api=Produce error=NOT_ENOUGH_REPLICAS count=2"
+            "fail needs brokers, an API and an error or a delay, and may have a count, a topic and a group; "
+            "for instance: fail all api=Produce error=NOT_ENOUGH_REPLICAS count=2"
         )
     try:
         delay_s = float(options.get("delay", 0))
@@ -164,7 +213,14 @@ def read_order(text: str, settings: SwarmSettings, random: RandomFloat) -> Order
         raise OrderError(f"delay={options['delay']} is not a number of seconds, such as delay=2.5") from None
     ids, for_s = read_brokers(verb, others, settings, random, has_positions=False)
     return fail_order(
-        ids, options["api"], options.get("error"), int(count), for_s, topic=options.get("topic"), delay_s=delay_s
+        ids,
+        options["api"],
+        options.get("error"),
+        int(count),
+        for_s,
+        topic=options.get("topic"),
+        delay_s=delay_s,
+        group=options.get("group"),
     )
 
 
@@ -179,7 +235,11 @@ class _Pending:
 
 @attrs.define
 class Failures:
-    """The orders to fail that are not used up yet. Each topic of a request gets the oldest one that fits it."""
+    """The orders to fail that are not used up yet. Each item of a request gets the oldest one that fits it.
+
+    The items of a request are the topics or the groups that it lists. The argument `group` is the group of a request
+    that is about one group as a whole.
+    """
 
     _clock: Callable[[], float]
     _pending: list[_Pending] = attrs.Factory(list)
@@ -190,7 +250,9 @@ class Failures:
         """Raises OrderError if there are too many."""
         if not order.count:
             for pending in self._pending:
-                if pending.order.api is order.api and order.topic in (None, pending.order.topic):
+                earlier = pending.order
+                is_covered = order.topic in (None, earlier.topic) and order.group in (None, earlier.group)
+                if earlier.api is order.api and is_covered:
                     pending.ids -= set(order.ids)
         now = self._clock()
         self._pending = [one for one in self._pending if one.ids and one.ends_at > now]
@@ -201,19 +263,21 @@ class Failures:
             ends_at = now + (order.for_s or inf)
             self._pending.append(_Pending(set(order.ids), order, order.count, ends_at, self.last_number))
 
-    def find(self, broker_id: int, api: Api, topics: Collection[str], after: int = 0) -> dict[str | None, FailOrder]:
-        """The orders for a request by their topics, oldest first, among those with a number above `after`."""
+    def find(
+        self, broker_id: int, api: Api, items: Collection[str], after: int = 0, group: str | None = None
+    ) -> dict[str | None, FailOrder]:
+        """The orders for a request by their items, oldest first, among those with a number above `after`."""
         found: dict[str | None, FailOrder] = {}
-        for pending in self._fitting(broker_id, api, topics):
+        for pending in self._fitting(broker_id, api, items, group):
             if pending.number > after:
-                found.setdefault(pending.order.topic, pending.order)
-                if None in found or len(found) == len(topics):
+                found.setdefault(pending.order.item, pending.order)
+                if None in found or len(found) == len(items):
                     break
         return found
 
-    def take(self, broker_id: int, api: Api, topic: str | None = None) -> Failure | None:
-        """Count a request against the order for this topic or for all topics, and return how it is to fail."""
-        pending = next(self._fitting(broker_id, api, [topic]), None)
+    def take(self, broker_id: int, api: Api, item: str | None = None, group: str | None = None) -> Failure | None:
+        """Count a request against the order for this item or for all items, and return how it is to fail."""
+        pending = next(self._fitting(broker_id, api, [item], group), None)
         if pending is None:
             return None
         pending.left -= 1
@@ -221,9 +285,12 @@ class Failures:
             self._pending.remove(pending)
         return pending.order.failure
 
-    def _fitting(self, broker_id: int, api: Api, topics: Collection[str | None]) -> Iterator[_Pending]:
+    def _fitting(
+        self, broker_id: int, api: Api, items: Collection[str | None], group: str | None
+    ) -> Iterator[_Pending]:
         for pending in self._pending:
             order = pending.order
             applies = order.api is api and broker_id in pending.ids and pending.ends_at > self._clock()
-            if applies and (order.topic is None or order.topic in topics):
+            fits_group = api in GROUP_LIST_APIS or order.group in (None, group)
+            if applies and fits_group and (order.item is None or order.item in items):
                 yield pending

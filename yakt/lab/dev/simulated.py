@@ -92,6 +92,9 @@ class SimulatedRun:
             self.report("the logs were cleaned")
             return True
         try:
+            if text.lower().split()[:1] == ["coordinator"]:
+                await self._show_coordinator(text)
+                return True
             order = read_order(text, self.brokers.settings, random.random)
             if order is None:
                 return False
@@ -102,3 +105,15 @@ class SimulatedRun:
         duration = "" if order.for_s is None else f" for {order.for_s:g} s"
         self.report(f"{what}{duration}: {named(order.ids)}")
         return True
+
+    async def _show_coordinator(self, text: str) -> None:
+        """Execute `coordinator GROUP`. Raises OrderError."""
+        words = text.strip().split(maxsplit=1)
+        if len(words) < 2:
+            raise OrderError("coordinator needs the id of a consumer group, for instance: coordinator billing")
+        group_id = words[1].removeprefix("group=")
+        broker_id = await self.brokers.coordinator(group_id)
+        if broker_id < 0:
+            self.say(f"group {group_id} has no coordinator; start the brokers that are down")
+        else:
+            self.say(f"the coordinator of group {group_id} is broker {broker_id}")

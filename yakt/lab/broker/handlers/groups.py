@@ -18,7 +18,8 @@ from yakt.lab.broker.permissions import GROUP, NOT_ASKED, TRANSACTIONAL_ID, auth
 
 T = TypeVar("T")
 
-COORDINATING_TOPICS = {0: OFFSETS_TOPIC, 1: TRANSACTIONS_TOPIC}
+GROUP_KEY = 0
+COORDINATING_TOPICS = {GROUP_KEY: OFFSETS_TOPIC, 1: TRANSACTIONS_TOPIC}
 """By the type of key that FindCoordinator asks for."""
 MANY_KEYS_SINCE = 4
 """A version of FindCoordinator."""
@@ -41,12 +42,13 @@ async def find_coordinator(request: wire.FindCoordinatorRequest, call: Call) -> 
         await create_missing((topic,), call)
 
     def find(key: str) -> wire.Coordinator:
-        code, why = call.failure or ErrorCode.COORDINATOR_NOT_AVAILABLE, None
+        injected = call.failure or call.group_failures.get(key)
+        code, why = injected or ErrorCode.COORDINATOR_NOT_AVAILABLE, None
         if topic is None:
             code, why = ErrorCode.INVALID_REQUEST, call.shared.leave_out(SHARE_GROUPS)
         elif denied := call.denial(resource, key):
             code = denied
-        elif call.failure is None and not is_too_early and (homes := call.shared.partitions_of(topic)):
+        elif injected is None and not is_too_early and (homes := call.shared.partitions_of(topic)):
             for broker_id, host, port, _ in call.endpoints((homes[hash_of(key) % len(homes)].row.leader,)):
                 return wire.Coordinator(key, broker_id, host, port)
         return wire.Coordinator(key, -1, "", -1, code, why)

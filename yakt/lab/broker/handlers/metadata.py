@@ -148,7 +148,7 @@ async def _create_for_client(names: Collection[str], call: Call) -> dict[str, in
 async def create_missing(names: Collection[str], call: Call) -> dict[str, int]:
     """Create those of the topics that do not exist, with the defaults; the error code for each that this fails for."""
     missing = [name for name in sorted(names) if call.image.topics.get(name) is None and _is_valid(name)]
-    wanted = tuple(_new_topic(name, call.shared.config) for name in missing[:PARTITIONS_MAX])
+    wanted = tuple(automatic_topic(name, call.shared.config) for name in missing[:PARTITIONS_MAX])
     if wanted:
         with trio.move_on_after(CONTROLLER_S):
             created = await call.shared.controller.administer(CREATE_TOPICS, topics.CreateTopicsRequest(wanted))
@@ -157,7 +157,8 @@ async def create_missing(names: Collection[str], call: Call) -> dict[str, int]:
     return {}
 
 
-def _new_topic(name: str, config: BrokerConfig) -> topics.CreatableTopic:
+def automatic_topic(name: str, config: BrokerConfig) -> topics.CreatableTopic:
+    """A topic as brokers create it at its first use. The internal topics have settings of their own."""
     prefix = {OFFSETS_TOPIC: "offsets.topic", TRANSACTIONS_TOPIC: "transaction.state.log"}.get(name)
     if prefix is None:
         return topics.CreatableTopic(name, -1, -1)
