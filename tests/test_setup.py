@@ -57,6 +57,37 @@ def test_the_scripts_import_nothing_from_the_working_directory(clone: Path, tmp_
 
 
 @pytest.mark.slow
+def test_the_scripts_run_the_checkout_in_a_venv_that_an_editor_has_made(clone: Path, tmp_path: Path) -> None:
+    """As with uv, the venv has no pip."""
+    run(sys.executable, "-m", "venv", "--without-pip", ".venv", cwd=clone)
+    [packages] = clone.glob(".venv/lib/*/site-packages")
+    (packages / "of_the_user.py").touch()
+    (clone / "yakt" / "__init__.py").touch()
+    (clone / "yakt" / "shell.py").write_text(
+        "import os, sys\nos.execl(sys.executable, sys.executable, '-Pm', 'yakt')\n"
+    )
+    assert run(clone / "tools" / "yakt", cwd=tmp_path).stdout == f"{clone / '.venv'}\n"
+    assert (packages / "of_the_user.py").exists()
+
+    (packages / "yakt").mkdir()
+    (packages / "yakt" / "__init__.py").write_text("raise SystemExit('the installed copy')\n")
+    for script in ("yakt", "yakt-shell"):
+        assert run(clone / "tools" / script, cwd=tmp_path).stdout == f"{clone / '.venv'}\n"
+
+
+@pytest.mark.slow
+@pytest.mark.before_release
+def test_the_installer_keeps_the_python_of_a_venv_without_pip(tmp_path: Path) -> None:
+    run(sys.executable, "-m", "venv", "--without-pip", "--prompt", "mine", "venv", cwd=tmp_path)
+    settings = (tmp_path / "venv" / "pyvenv.cfg").read_text()
+    write_wheel(tmp_path / "dist", "yakt", "1.0")
+    [wheel] = tmp_path.glob("dist/*.whl")
+    done = run(sys.executable, ROOT / "yakt/install", "venv", "venv", "--no-index", "--wheel", wheel, cwd=tmp_path)
+    assert "Successfully installed yakt-1.0" in done.stdout, done.stderr
+    assert (tmp_path / "venv" / "pyvenv.cfg").read_text() == settings
+
+
+@pytest.mark.slow
 def test_first_use_and_warm_start(clone: Path, tmp_path: Path) -> None:
     first = run(clone / "tools" / "yakt", "a b", "c", cwd=tmp_path, PYTHONDONTWRITEBYTECODE="1")
     assert list(clone.glob("yakt/__pycache__/__main__.*.pyc")), "the set-up compiles the checkout"

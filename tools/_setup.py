@@ -107,8 +107,12 @@ def make_venv():
                 f"apt-get install python{version}-venv; elsewhere, install Python {version} with venv and pip"
             )
         raise SetupError(f"python -m venv {VENV} failed: {last_line(output)}")
-    [library] = (VENV / "lib").glob("python3.*")
-    (library / "site-packages" / "checkout.pth").write_text("../../../..\n", encoding="utf-8")
+
+
+def link_checkout():
+    """Add the checkout to `.venv`, which an editor may have created. Several Pythons may have left a directory."""
+    for packages in VENV.glob("lib/python3.*/site-packages"):
+        (packages / "checkout.pth").write_text("../../../..\n", encoding="utf-8")
 
 
 def last_line(output):
@@ -161,9 +165,12 @@ def set_up(purpose, installer):
     works = venv_works()
     if works and all(stamp.is_file() and stamp.read_bytes() == content for stamp, content in stamps.items()):
         return  # the process that held the lock has done it
+    if not works and (VENV / "pyvenv.cfg").is_file():
+        works = installer.add_pip(str(PYTHON))  # A new venv would lack the packages that the user has put there.
     if not works:
         say(f"creating {VENV}")
         make_venv()
+    link_checkout()
     install(purpose, installer)
     # With PYTHONDONTWRITEBYTECODE, as in many containers, every start would compile the checkout again.
     subprocess.run([PYTHON, "-P", "-m", "compileall", "-qq", ROOT / "yakt"], check=False)

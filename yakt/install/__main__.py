@@ -304,6 +304,13 @@ def can_import(python: str, modules: str) -> bool:
     return subprocess.call(probe, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) == 0
 
 
+def add_pip(python: str) -> bool:
+    """Give pip to the venv of this Python, as one from uv needs it. Returns whether that venv is now usable."""
+    if can_import(python, "ensurepip, tomllib"):
+        subprocess.call([python, "-I", "-m", "ensurepip", "--default-pip"], stdout=subprocess.DEVNULL)
+    return can_import(python, "pip, tomllib")
+
+
 def _create_venv(venv: Path) -> None:
     # tomllib came with Python 3.11. Debian and Ubuntu ship ensurepip in a separate package.
     python = next((name for name in (*PYTHONS, sys.executable) if can_import(name, "ensurepip, tomllib")), None)
@@ -324,8 +331,10 @@ def _enter_venv(venv: Path) -> None:
     has_other_files = venv.exists() and any(venv.iterdir()) and not (venv / "pyvenv.cfg").exists()
     if has_other_files:
         raise InstallError(f"{venv} has files, but is no venv: name a new directory")
-    if not can_import(python, "pip, tomllib"):
+    if not can_import(python, "sys"):
         _create_venv(venv)
+    elif not can_import(python, "pip"):
+        add_pip(python)  # Creating the venv again would rewrite its pyvenv.cfg for another Python.
     if not (venv / "pyvenv.cfg").exists() or not can_import(python, "pip, tomllib"):
         raise InstallError(f"{venv} is no venv of Python 3.11 or newer with pip: move it away, and repeat the command")
     os.execv(python, [python, "-I", *sys.argv])
