@@ -26,6 +26,7 @@ TESTS = (
     "tests/server/test_tls.py::test_each_listener_with_tls_and_a_renewed_certificate",
     "tests/http/test_acceptance.py",
     "tests/http/test_event_stream.py",
+    "tests/http/test_http2.py",
     "tests/kafka/fake/test_scenarios.py::test_the_life_cycle_of_a_broker",
     "tests/client/test_blocking_client.py",
     "tests/client/test_trio_client.py",

@@ -34,6 +34,7 @@ from yakt.server.node import cause_of
 from yakt.server.parts import new_uuid
 from yakt.server.settings import access_rules, controller_settings, log_settings
 from yakt.server.signals import handle_signals, until
+from yakt.server.slow_crc import warn_of_slow_crc
 from yakt.storage.store import Store, open_store
 from yakt.tasks import start_supervised
 
@@ -45,6 +46,7 @@ TRIM_S = 60.0
 async def run(config: Config, search: LeaderSearch, min_isr: int | None = None) -> None:
     """Follow until SIGTERM or SIGINT. The cluster id is that of `search`, not of `config`. `min_isr` is that of the
     brokers' files, if it is known. Raises YaktError."""
+    warn_of_slow_crc()
     stop = trio.Event()
     keeper = None if config.tls is None else CertificateKeeper(load_credentials(config.tls), config)
     try:
