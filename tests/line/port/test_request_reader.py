@@ -272,3 +272,28 @@ def test_any_bytes_in_any_pieces(chunks: list[bytes]) -> None:
         return  # whole at once or not, that word may come before its line is known to end
     assert comparable(parsed_lines(*chunks)) == comparable(parsed_lines(data))
     assert len(parsed_lines(data)) <= data.count(b"\n") + 1
+
+
+@pytest.mark.parametrize("keys", [b"\xff\xf4\xff\xfd\x06", b"\xff\xf4", b"\xff\xed\xff\xfd\x06"])
+def test_telnets_interrupt_ends_the_input_and_drops_the_unfinished_line(keys):
+    data = b"PING\r\nTOPIC DELETE a" + keys + b"\r\nTOPIC DELETE b\r\n"
+    for cut in range(1, len(data)):
+        reader = RequestReader("1.2.3.4:5")
+        reader.feed(data[:cut])
+        reader.feed(data[cut:])
+        assert reader.is_over
+        assert comparable(list(reader.lines)) == comparable(parsed_lines(b"PING\n"))
+
+
+def test_other_bytes_are_not_taken_for_telnets_interrupt():
+    assert len(parsed_lines(b"# \xc3\xbf\xc3\xb4\n\xff\n", b"\xf4\nPING\n")) == 3
+    assert "not TLS" in parsed_lines(b"\x16\3\1\xff\xf4")[0].request.message
+
+
+def test_lines_that_wait_for_a_login_are_still_read_after_an_interrupt():
+    reader = RequestReader("1.2.3.4:5")
+    reader.feed(b"AUTH a password=b\nPING\n\xff\xf4")
+    assert not reader.wants_input
+    reader.log_in("User:a")
+    reader.go_on()
+    assert (len(reader.lines), reader.is_over) == (2, True)

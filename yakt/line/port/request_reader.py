@@ -28,6 +28,10 @@ RUNAWAY_SIZE_MAX = 1024 * 1024
 
 _HTTP = re.compile(rb"[A-Za-z]{2,16} (?:/|\*|[A-Za-z]+://)")
 _HTTP_VERSION = re.compile(rb" HTTP/[0-9.]+\r?$")
+_TELNET_COMMAND = 0xFF
+_TELNET_INTERRUPT = re.compile(rb"\xff\xf4|\xff\xfd\x06")
+"""Interrupt Process (RFC 854), or the request for a timing mark (RFC 860) that also follows Ctrl-Z and Ctrl-\\. Telnet
+hides all replies until that request is answered. Neither sequence can occur in UTF-8."""
 _ZOOKEEPER_WORDS = frozenset({b"ruok", b"srvr", b"stat", b"mntr", b"isro"})
 
 
@@ -103,6 +107,8 @@ class RequestReader:
         assert len(data) <= LINE_SIZE_MAX
         if self.is_over:
             return True
+        if (self._partial or _TELNET_COMMAND in data) and self._ends_at_interrupt(data):
+            return True
         if not (self._first or self._partial or self._skipped) and data.find(b"\n") == len(data) - 1:
             # One whole line, as from a client that waits for each reply.
             if not are_plain(data) or self._parse_plain((data[:-1].decode(),)) is not None:
@@ -122,6 +128,20 @@ class RequestReader:
         if end + 1 < len(data):
             self._keep(data[end + 1 :])
             return False
+        return True
+
+    def _ends_at_interrupt(self, data: bytes) -> bool:
+        """If the data has telnet's interrupt, take only the whole lines before it, and end the input."""
+        earlier = bytes(self._partial[-2:])
+        found = _TELNET_INTERRUPT.search(earlier + data)
+        if found is None:
+            return False
+
+        # What came before may also show another protocol, such as TLS, whose bytes have that sequence by chance.
+        if before := data[: max(0, found.start() - len(earlier))]:
+            self.feed(before)
+        self._partial.clear()
+        self.end()
         return True
 
     def go_on(self) -> None:
