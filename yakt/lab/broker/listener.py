@@ -1,6 +1,8 @@
 """One listener of one broker. Each connection has a task, which answers a request before it reads the next."""
 
 import errno
+import os
+import resource
 import socket
 import ssl
 import traceback
@@ -14,7 +16,7 @@ from yakt.errors import CodecError, RemoteProtocolError
 from yakt.kafka.listener import FAREWELL_S, Connections
 from yakt.kafka.login import SaslLogin
 from yakt.lab.broker.access import BrokerPasswords, ConnectedClient
-from yakt.lab.broker.call import Shared
+from yakt.lab.broker.call import HOST, Shared
 from yakt.lab.broker.errors import DisconnectError
 from yakt.lab.broker.options import BrokerListener
 from yakt.net.address import Address
@@ -26,6 +28,7 @@ RECEIVE_SIZE = 256 * 1024
 BACKLOG = 1024
 ACCEPT_PAUSE_S = 0.1
 TLS_HANDSHAKE = b"\x16\x03"
+IPV6_LOOPBACK = "::1"
 _OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 
 
@@ -34,6 +37,9 @@ class Port:
 
     The port stays bound while its broker is down, so that connections are refused and the kernel does not assign it to
     another socket. The constructor raises OSError if the port is in use; port 0 stands for any free port.
+
+    An open port also listens on ::1 if it can. `localhost` often stands for both loopback addresses, and librdkafka
+    reports that all brokers are down if the first address that it tries refuses the connection.
     """
 
     def __init__(
@@ -48,6 +54,7 @@ class Port:
         self._listener = listener
         self._socket = _bound_socket(Address(listener.bind_host, number))
         self.address = Address(listener.bind_host, self._socket.getsockname()[1])
+        self._ipv6_socket: trio.socket.SocketType | None = None
         self._tls = tls
         self._shared = shared
         self._connections = connections
@@ -65,7 +72,29 @@ class Port:
         """Accept connections. Their requests wait until `set_running`. Raises OSError."""
         self._socket.listen(BACKLOG)
         self._scope = trio.CancelScope()
-        nursery.start_soon(self._accept, self._socket, self._scope)
+        self._listen_on_ipv6()
+        sockets = [self._socket] if self._ipv6_socket is None else [self._socket, self._ipv6_socket]
+        nursery.start_soon(self._accept_on_all, sockets, self._scope)
+
+    def _listen_on_ipv6(self) -> None:
+        """No failure keeps the broker from starting, because it never advertises this address."""
+        try:
+            if self._ipv6_socket is None:
+                self._ipv6_socket = _bound_ipv6_socket(self.address.port)
+            self._ipv6_socket.listen(BACKLOG)
+        except OSError as exc:
+            self._close_ipv6()
+            if exc.errno in (errno.EADDRINUSE, *_OUT_OF_RESOURCES):  # other errors mean that the machine has no ::1
+                self._shared.report_once(
+                    f"a broker cannot listen on [{IPV6_LOOPBACK}]:{self.address.port}: {exc.strerror}; "
+                    f"give clients the host {HOST} instead of localhost",
+                    kind=IPV6_LOOPBACK,
+                )
+
+    def _close_ipv6(self) -> None:
+        if self._ipv6_socket is not None:
+            self._ipv6_socket.close()
+            self._ipv6_socket = None
 
     def set_running(self, is_running: bool) -> None:
         """While a broker or its cluster is starting, or the broker is paused, it answers no request."""
@@ -78,6 +107,8 @@ class Port:
         """Close all connections at once, and refuse new ones."""
         self.close()
         self._socket = _bound_socket(self.address)
+        with suppress(OSError):  # `open` tries again
+            self._ipv6_socket = _bound_ipv6_socket(self.address.port)
 
     def close(self) -> None:
         """Close all connections, and release the port."""
@@ -86,23 +117,30 @@ class Port:
             self._scope = None
         self.set_running(False)
         self._socket.close()
+        self._close_ipv6()
         for stream in self._streams:
             _close(stream)
 
-    async def _accept(self, listening: trio.socket.SocketType, scope: trio.CancelScope) -> None:
+    async def _accept_on_all(self, sockets: list[trio.socket.SocketType], scope: trio.CancelScope) -> None:
         with scope:
             async with trio.open_nursery() as nursery:
-                while True:
-                    try:
-                        accepted, (host, port) = await listening.accept()
-                    except trio.ClosedResourceError:
-                        await trio.sleep_forever()  # `close` has cancelled this task
-                    except OSError as exc:
-                        if exc.errno in _OUT_OF_RESOURCES:
-                            self._shared.report_once(f"the brokers cannot accept more clients: {exc.strerror}")
-                        await trio.sleep(ACCEPT_PAUSE_S)
-                    else:
-                        nursery.start_soon(self._serve, trio.SocketStream(accepted), Address(host, port))
+                for listening in sockets:
+                    nursery.start_soon(self._accept, listening, nursery)
+
+    async def _accept(self, listening: trio.socket.SocketType, nursery: trio.Nursery) -> None:
+        while True:
+            try:
+                accepted, (host, port, *_) = await listening.accept()
+            except trio.ClosedResourceError:
+                await trio.sleep_forever()  # `close` has cancelled this task
+            except OSError as exc:
+                if exc.errno in _OUT_OF_RESOURCES:
+                    self._shared.report_once(f"the brokers cannot accept more clients: {exc.strerror}")
+                await trio.sleep(ACCEPT_PAUSE_S)
+            else:
+                # An ACL for the host 127.0.0.1 must apply whichever address a client has chosen for `localhost`.
+                client_host = HOST if listening.family == socket.AF_INET6 else host
+                nursery.start_soon(self._serve, trio.SocketStream(accepted), Address(client_host, port))
 
     async def _serve(self, plain: trio.SocketStream, address: Address) -> None:
         connections, client = self._connections, str(address)
@@ -197,8 +235,19 @@ def _close(stream: trio.SocketStream | TlsStream) -> None:
         stream.socket.close()
 
 
-def _bound_socket(address: Address) -> trio.socket.SocketType:
-    bound = socket.socket()
+def _bound_ipv6_socket(port: int) -> trio.socket.SocketType:
+    """Bind this port of ::1. Raises OSError, also if half of the open-file limit is used: clients need the rest."""
+    bound = _bound_socket(Address(IPV6_LOOPBACK, port), socket.AF_INET6)
+    files_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    # A new socket gets the lowest free descriptor, so at least that many files are open.
+    if files_max != resource.RLIM_INFINITY and bound.fileno() > files_max // 2:
+        bound.close()
+        raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+    return bound
+
+
+def _bound_socket(address: Address, family: socket.AddressFamily = socket.AF_INET) -> trio.socket.SocketType:
+    bound = socket.socket(family)
     try:
         bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         bound.bind((address.host, address.port))
