@@ -60,6 +60,8 @@ SHARE_GROUP_HEARTBEAT = _offer(Api(76, "ShareGroupHeartbeat", 1, 1, 0, groups))
 TRANSACTION_VERSION = "transaction.version"
 FEATURES = {"group.version": 1, TRANSACTION_VERSION: 1}
 """The levels that a new cluster gets, besides those of the controller's own features."""
+LEVELS_MAX = {"share.version": 0, "streams.version": 0, TRANSACTION_VERSION: 1}
+"""The highest level that works here, for each feature of which the controller supports higher ones."""
 
 MIXED_GROUPS = "mixed groups, with members of both the classic and the consumer protocol"
 SHARE_GROUPS = "share groups"

@@ -41,13 +41,24 @@ def api_versions(request: connections.ApiVersionsRequest, call: Call) -> connect
     if response.error_code:
         return response
     # Clients choose the version of transactions by this level, so they must never see a higher one than works here.
-    if any(one.name == apis.TRANSACTION_VERSION and one.max_version_level > 1 for one in response.finalized_features):
-        call.shared.report_once("simulated brokers do not support transaction.version=2; clients are told level 1")
     finalized = tuple(
         connections.FinalizedFeature(one.name, 1, 1) if one.name == apis.TRANSACTION_VERSION else one
         for one in response.finalized_features
     )
-    return msgspec.structs.replace(response, api_keys=offered, finalized_features=finalized)
+    levels = {feature.name: feature.max_version_level for feature in finalized}
+    supported = tuple(_supported_here(feature, levels.get(feature.name, 0)) for feature in response.supported_features)
+    return msgspec.structs.replace(
+        response, api_keys=offered, supported_features=supported, finalized_features=finalized
+    )
+
+
+def _supported_here(feature: connections.SupportedFeature, finalized_level: int) -> connections.SupportedFeature:
+    """Narrow the controller's range to the levels that work here, since tools such as `yakt check` advise the highest.
+
+    A user may still raise share.version or streams.version. As in Kafka, the range then includes the finalized level.
+    """
+    level_max = apis.LEVELS_MAX.get(feature.name, feature.max_version)
+    return msgspec.structs.replace(feature, max_version=max(level_max, finalized_level))
 
 
 async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataResponse:
