@@ -21,7 +21,7 @@ from yakt.kafka import apis
 from yakt.kafka.listener import Connections, KafkaLimits
 from yakt.kafka.messages.cluster import FeatureUpdate, UpdateFeaturesRequest
 from yakt.kafka.messages.topics import CreateTopicsRequest
-from yakt.lab.broker import dispatch
+from yakt.lab.broker import dispatch, inert_metadata
 from yakt.lab.broker.access import Access
 from yakt.lab.broker.apis import FEATURES
 from yakt.lab.broker.authorizer import BROKERS_PRINCIPAL, NOT_ENFORCED
@@ -375,6 +375,8 @@ class SimulatedBrokers:
         image = self.image
         if self.layout.config.access_rules is None and image.acl_table.items:
             self._shared.report_once(NOT_ENFORCED)
+        for note in inert_metadata.notes(image, changes):
+            self._shared.report_once(note)
         keys: set[PartitionKey] = set()
         is_all_affected = changes is None
         brokers = set(self.brokers) if changes is None else set()
