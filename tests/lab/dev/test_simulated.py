@@ -45,6 +45,10 @@ def test_strict_brokers_with_the_variables_of_a_container() -> None:
         assert [wire.metadata("t", creates=True).topics[0].error_code for _ in range(2)] == [3, 0]
         dev.type("fail all api=Produce error=POLICY_VIOLATION topic=t delay=0.01", "topic=t delay=0.01")
         assert [wire.produce("t", encoded(b"from 2023")) for _ in range(2)] == [(44, -1), (0, 0)]
+        dev.type("coordinator", "coordinator needs the id of a consumer group")
+        dev.type("coordinator Billing", "the coordinator of group Billing is broker 11")
+        dev.type("fail all api=OffsetCommit error=POLICY_VIOLATION group=Billing", "count=1 group=Billing")
+        assert [wire.commit(group, "t", 1) for group in ("other", "Billing")] == [0, 44]
         dev.type("clean logs", "the logs were cleaned")
         assert wire.list_offset("t", -2).offset == 1
 

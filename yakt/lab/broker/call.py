@@ -141,6 +141,13 @@ class Call:
     def image(self) -> MetadataImage:
         return self.shared.controller.image
 
+    @property
+    def injected_errors(self) -> list[ErrorCode]:
+        """The errors that the order `fail` has chosen for this request, or for its topics or groups."""
+        if self.failure is not None:
+            return [self.failure]
+        return sorted({*self.topic_failures.values(), *self.group_failures.values()})
+
     def check_failure(self) -> None:
         """Raise RequestError if this request is to fail. `partition` and `group` do so too."""
         if self.failure is not None:

@@ -34,6 +34,7 @@ from yakt.lab.broker.handlers import (
     settings,
     transactions,
 )
+from yakt.lab.broker.injected_states import bring_about
 from yakt.lab.broker.orders import DISCONNECT, GROUP_LIST_APIS, INJECTED, ONE_GROUP_APIS, TOPIC_FIELDS, Failures
 
 FORWARD_S = 60.0
@@ -152,6 +153,7 @@ async def _obey(failures: Failures, body: Any, frame: bytes, call: Call) -> byte
 
     response = await (_forward(body, frame, call) if api.is_forwardable else _handle(body, call))
     if orders:
+        bring_about(body, call)
         await trio.sleep(max(order.delay_s for order in orders.values()))
     if disconnects:
         raise DisconnectError("the order `fail` has asked for it")

@@ -204,7 +204,7 @@ class Group:
         self.members[member.id] = member
         self.protocol_type = request.protocol_type
         if known is None or self._needs_rebalance(known, member):
-            self._rebalance(now)
+            self.rebalance(now)
             member.joining = respond
             self._complete_join_if_ready(now)
         elif member.id != self.leader or former_leader == self.leader:
@@ -245,7 +245,7 @@ class Group:
             if cannot_store is not None:
                 for one in self.members.values():
                     one.refuse(now, cannot_store)
-                self._rebalance(now)
+                self.rebalance(now)
                 return
             assignments = {one.member_id: one.assignment for one in request.assignments}
             for one in self.members.values():
@@ -348,7 +348,7 @@ class Group:
             member.refuse(now, ErrorCode.UNKNOWN_MEMBER_ID)
             del self.members[member.id]
         if members:
-            self._rebalance(now)
+            self.rebalance(now)
             self._complete_join_if_ready(now)
 
     def _check_protocols(self, request: wire.JoinGroupRequest) -> None:
@@ -389,7 +389,8 @@ class Group:
         ]
         self.state, self._phase_ends_at = state, now + max((100, *timeouts)) / 1000
 
-    def _rebalance(self, now: float) -> None:
+    def rebalance(self, now: float) -> None:
+        """Start the join phase, unless it is in progress. The members learn of it from their next heartbeats."""
         if self.state is not GroupState.PREPARING:
             for member in self.members.values():
                 member.refuse(now, ErrorCode.REBALANCE_IN_PROGRESS)

@@ -67,7 +67,7 @@ class Transaction:
     survives_timeouts: bool = False
     """Whether the producer would use version 2 of transactions with Kafka 4. See the module's docstring."""
     must_abort: bool = False
-    """Whether the transaction of such a producer has timed out, and the producer has not aborted it since."""
+    """Whether the coordinator has aborted the transaction without fencing its producer, which has yet to abort it."""
     partitions: dict[PartitionKey, tuple[ProducedBatch, int] | None] = attrs.Factory(dict)
     """The partitions that still need a marker. Once it is appended, the value is the marker and the leader epoch."""
 
@@ -189,6 +189,28 @@ class Transactions:
             raise RequestError(ErrorCode.CONCURRENT_TRANSACTIONS)
         if key not in found.partitions:
             raise RequestError(ErrorCode.TRANSACTION_ABORTABLE, "Partition was not added to the transaction")
+
+    # --- injected errors
+
+    def fence(self, now: float, transactional_id: str, producer: tuple[int, int]) -> None:
+        """Fence a producer and abort its open transaction, as a successor would. Raises RequestError."""
+        found = self._of_producer(transactional_id, producer)
+        self._check_writable(found.hash)
+        if found.state is TransactionState.ONGOING:
+            self._fence(found)
+            self.advance(now)
+        else:
+            found.epoch += 1
+            found.bumped_from = None
+
+    def abort(self, now: float, transactional_id: str, producer: tuple[int, int]) -> None:
+        """Abort a producer's open transaction. The producer may continue once it aborts too. Raises RequestError."""
+        found = self._of_producer(transactional_id, producer)
+        self._check_writable(found.hash)
+        if found.state is TransactionState.ONGOING:
+            found.state = TransactionState.PREPARE_ABORT
+            found.must_abort = True
+            self.advance(now)
 
     # --- time and markers
 

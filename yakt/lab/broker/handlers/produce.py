@@ -10,6 +10,7 @@ from yakt.lab.broker.call import Call, wait_for, wall_ms
 from yakt.lab.broker.compression import ZSTD
 from yakt.lab.broker.coordinator import INTERNAL_TOPICS
 from yakt.lab.broker.errors import DisconnectError, RequestError
+from yakt.lab.broker.injected_states import bring_about_for_batch
 from yakt.lab.broker.messages import logs as wire
 from yakt.lab.broker.partition import Partition
 from yakt.lab.broker.permissions import TRANSACTIONAL_ID
@@ -41,6 +42,7 @@ async def produce(request: wire.ProduceRequest, call: Call) -> wire.ProduceRespo
     outcomes = [
         [denied or _outcome(request, topic, one, call) for one in topic.partition_data] for topic in request.topic_data
     ]
+    _bring_about_errors(request, outcomes, call)
     appended = [one for of_topic in outcomes for one in of_topic if isinstance(one, _Appended)]
     for one in appended:
         call.shared.cleaner.report_differences(one.partition)
@@ -65,6 +67,18 @@ async def produce(request: wire.ProduceRequest, call: Call) -> wire.ProduceRespo
     )
     leaders = {one.current_leader.leader_id for topic in results for one in topic.partition_responses}
     return wire.ProduceResponse(results, 0, tuple(wire.ProduceNodeEndpoint(*one) for one in call.endpoints(leaders)))
+
+
+def _bring_about_errors(
+    request: wire.ProduceRequest, outcomes: list[list[_Appended | RequestError]], call: Call
+) -> None:
+    """End the transaction if an injected error says so. A batch that was stored earlier has got no such error."""
+    if request.transactional_id is None:
+        return
+    for topic, of_topic in zip(request.topic_data, outcomes, strict=True):
+        for sent, outcome in zip(topic.partition_data, of_topic, strict=True):
+            if isinstance(outcome, RequestError) and outcome.code in call.injected_errors:
+                bring_about_for_batch(outcome.code, request.transactional_id, sent.records or b"", call)
 
 
 def _denied_transaction(request: wire.ProduceRequest, call: Call) -> RequestError | None:
