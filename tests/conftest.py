@@ -24,6 +24,7 @@ from yakt.errors import ConfigError
 from yakt.lab.dev import processes
 from yakt.lab.dev.releases import find_release
 from yakt.ops.certs import make_authority, make_certificates
+from yakt.testing.pytest_runs import open_run
 
 # What the user has exported for a real cluster must not reach the commands that tests run.
 for name in ("SERVER", "USER", "PASSWORD", "CA", "CERT", "KEY", "RAW", "NODE_ID"):
@@ -94,6 +95,13 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
     SERVERS.is_enabled = sys.platform == "linux" and not item.nodeid.startswith(_WITHOUT_FORKS)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _forked_clusters():
+    """Each `KafkaCluster` is a fork, as it is wherever YAKt's plugin is installed."""
+    with open_run():
+        yield
 
 
 @pytest.fixture(scope="session", autouse=True)

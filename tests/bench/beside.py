@@ -39,8 +39,9 @@ def compare(module: str, description: str, measure: Callable[[], dict[str, float
     for name in now[0]:
         theirs = [run[name] for run in before]
         ours = [run[name] for run in now]
-        ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
-        print(f"{name:40}{_spread(theirs, '.0f'):>24}{_spread(ours, '.0f'):>24}{_spread(ratios, '.2f'):>20}")
+        ratios = [one / other for one, other in zip(ours, theirs, strict=True) if other]
+        ratio = _spread(ratios, ".2f") if ratios else "-"
+        print(f"{name:40}{_spread(theirs, '.0f'):>24}{_spread(ours, '.0f'):>24}{ratio:>20}")
 
 
 def _spread(values: Sequence[float], form: str) -> str:

@@ -6,7 +6,6 @@ import secrets
 import selectors
 import shutil
 import socket
-import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -26,12 +25,11 @@ from yakt.lab.broker.limits import (
 )
 from yakt.lab.broker.options import BrokerListener, check_first_port, checked_protocols, checked_topics, listeners_for
 from yakt.lab.dev.client_config import client_config
-from yakt.lab.dev.own_command import yakt_command
 from yakt.testing.controller_client import ControllerClient
+from yakt.testing.launch import ClusterProcess
 from yakt.testing.logins import Logins, no_listener
 
 TIMEOUT_S = 60.0
-END_S = 30.0
 LOG_LINES = 20
 
 _T = TypeVar("_T")
@@ -128,7 +126,7 @@ class KafkaCluster:
         }
         self._first_broker = int(self._wanted["config"].get(FIRST_BROKER_SETTING, FIRST_BROKER))
         self._node_ids: tuple[int, ...] = ()
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: ClusterProcess | None = None
         self._directory: Path | None = None
         self._port = 0
         self._addresses: dict[BrokerListener, dict[int, str]] = {}
@@ -148,8 +146,9 @@ class KafkaCluster:
         if self._directory is not None:
             raise KafkaClusterError("this cluster is already open")
         self._directory = Path(tempfile.mkdtemp(prefix="yakt-testing-"))
+        self._process = ClusterProcess(self._directory, self.timeout)
         try:
-            started = self._start(self._directory)
+            started = self._start(self._process, self._directory)
             self._port = started["port"]
             self._node_ids = tuple(started["nodes"])
             self._addresses = {BrokerListener(*listener): dict(each) for listener, each in started["listeners"]}
@@ -158,6 +157,7 @@ class KafkaCluster:
             )
             self._create_initial_topics()
             self._ask("the start of the cluster", "admit clients")
+            self._process.share_server()
         except BaseException:
             self.close()
             raise
@@ -172,24 +172,19 @@ class KafkaCluster:
         if self._topics:
             self._ask("the creation of the initial topics", "settle")
 
-    def _start(self, directory: Path) -> Any:
+    def _start(self, process: ClusterProcess, directory: Path) -> Any:
         """Start the child process, and return the addresses that it reports when all brokers are ready."""
         (directory / "cluster.json").write_text(json.dumps(self._wanted), encoding="ascii")
+        deadline = time.monotonic() + self.timeout
         reading, writing = os.pipe()
         with open(reading, "rb") as report, selectors.DefaultSelector() as selector:
             with open(writing, "wb"), (directory / "brokers.log").open("wb") as log:
-                self._process = subprocess.Popen(
-                    yakt_command(str(directory), str(os.getpid()), str(writing), module="yakt.testing.child"),
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                    pass_fds=(writing,),
-                    # The settings of clients, such as a user and a password, are meant for another cluster.
-                    env={name: value for name, value in os.environ.items() if not name.startswith("YAKT_")},
-                    start_new_session=True,  # Ctrl-C is for the tests, which then close the cluster
-                )
+                try:
+                    process.start(log.fileno(), writing)
+                except TimeoutError:
+                    raise self._too_slow("the start of the cluster") from None
             selector.register(report, selectors.EVENT_READ)
-            if not selector.select(self.timeout):
+            if not selector.select(deadline - time.monotonic()):
                 raise self._too_slow("the start of the cluster")
             return self._decode(report.readline())
 
@@ -198,12 +193,7 @@ class KafkaCluster:
         if self._client is not None:
             self._client.close()
         if self._process is not None:
-            self._process.terminate()
-            try:
-                self._process.wait(END_S)
-            except subprocess.TimeoutExpired:
-                self._process.kill()
-                self._process.wait()
+            self._process.end()
         if self._directory is not None:
             shutil.rmtree(self._directory, ignore_errors=True)
         self._client = self._process = self._directory = None

@@ -2,9 +2,12 @@
 
 import sys
 from collections.abc import Generator, Iterator, Mapping
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
+from yakt.testing.pytest_runs import open_run
 
 if TYPE_CHECKING:
     from yakt.testing.cluster import KafkaCluster
@@ -16,6 +19,9 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers", f"{MARKER}(**arguments): the arguments of yakt.testing.KafkaCluster for its fixture"
     )
+    stack = ExitStack()
+    stack.enter_context(open_run())
+    config.add_cleanup(stack.close)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

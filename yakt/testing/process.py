@@ -1,4 +1,5 @@
-"""The child process of a `KafkaCluster`: `python -m yakt.testing.child DIRECTORY PARENT PIPE`.
+"""The child process of a `KafkaCluster`: `python -m yakt.testing.child DIRECTORY PARENT PIPE`, or a fork of
+`yakt.testing.fork_server`. In both cases, "the parent" is the process that has opened the cluster.
 
 This process runs the brokers that `cluster.json` in the directory describes, and starts the nodes as its own children.
 When all are ready, it writes their addresses and a control port to the pipe. It avoids standard output, because
@@ -38,6 +39,7 @@ from yakt.lab.dev.processes import ProcessError, first_exception
 from yakt.lab.sessions.orders import Action, Order, OrderError
 from yakt.metadata.rows import PartitionRow
 from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
+from yakt.server.settings import IS_ALONE
 from yakt.terminal import open_ending_signals
 
 PARENT_S = 0.2
@@ -192,7 +194,7 @@ async def _run(directory: Path, wanted: Any, access: Access, pipe: int, forks: S
             nodes.kill_all()  # their data is about to be deleted, so they need no graceful shutdown
 
 
-async def _run_until_ended(parent: int, work: Callable[[], Awaitable[None]]) -> None:
+async def _run_until_ended(is_parent_alive: Callable[[], bool], work: Callable[[], Awaitable[None]]) -> None:
     async def wait_signal(signals: AsyncIterator[int]) -> None:
         await anext(signals)
         nursery.cancel_scope.cancel()
@@ -201,7 +203,7 @@ async def _run_until_ended(parent: int, work: Callable[[], Awaitable[None]]) -> 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(wait_signal, signals)
             nursery.start_soon(work)
-            while os.getppid() == parent:  # noqa: ASYNC110
+            while is_parent_alive():  # noqa: ASYNC110
                 await trio.sleep(PARENT_S)
             nursery.cancel_scope.cancel()
 
@@ -216,9 +218,13 @@ def _report(line: str) -> None:
 
 
 def main() -> None:
-    """Run the cluster. If it fails, the directory stays, so that the parent can read the logs."""
-    directory = Path(sys.argv[1])
+    """Run the cluster that the command line names."""
     parent, pipe = map(int, sys.argv[2:])
+    run_cluster(Path(sys.argv[1]), pipe, lambda: os.getppid() == parent)
+
+
+def run_cluster(directory: Path, pipe: int, is_parent_alive: Callable[[], bool]) -> None:
+    """Run the cluster. If it fails, the directory stays, so that the parent can read the logs."""
     os.set_inheritable(pipe, False)
     wanted = json.loads((directory / "cluster.json").read_bytes())
     try:
@@ -226,9 +232,10 @@ def main() -> None:
     except ConfigError as exc:
         _tell(pipe, refused=f"the certificates cannot be created: {exc}")
     else:
+        IS_ALONE.set(wanted["nodes"] == 1)  # The node's fork inherits this, and leads 0.3 s sooner.
         try:
             with open_forks(wanted["nodes"]) as forks:
-                trio.run(_run_until_ended, parent, partial(_run, directory, wanted, access, pipe, forks))
+                trio.run(_run_until_ended, is_parent_alive, partial(_run, directory, wanted, access, pipe, forks))
         except* ConfigError as group:
             _tell(pipe, failed=str(first_exception(group)))
     shutil.rmtree(directory, ignore_errors=True)

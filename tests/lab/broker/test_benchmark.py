@@ -12,7 +12,10 @@ pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 
 @pytest.mark.before_release
-def test_the_fixture_costs_at_most_a_tenth_of_real_brokers(kafka_tools: Callable[[str], Tools]) -> None:
+def test_the_fixture_costs_at_most_a_tenth_of_real_brokers(
+    kafka_tools: Callable[[str], Tools], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("yakt.testing.launch.current_run", lambda: None)  # so that each start pays for its imports
     kafka_tools(DEFAULT)
     starts = []
     for _ in range(3):  # the first may compile modules, and other work on the machine only ever adds time

@@ -74,11 +74,23 @@ def open_forks(count: int, *, with_http: bool = False) -> Iterator[list[Fork]]:
     if not (count and has_streams and threading.active_count() == 1 and is_linux):
         yield []
         return
-    with long_lived_objects(), suppress(ImportError):  # the node itself reports a missing package
-        for module in ("serve", "kafka_listener", *(["http_listener"] if with_http else [])):
-            import_module(f"yakt.server.{module}")
+    with long_lived_objects():
+        import_node(with_http=with_http)
     with ExitStack() as stack:
         yield [stack.enter_context(closing(Fork())) for _ in range(count)]
+
+
+def import_node(*, with_http: bool = False) -> None:
+    """Import the modules of a node, so that forks share them."""
+    with suppress(ImportError):  # the node itself reports a missing package
+        for module in ("serve", "kafka_listener", *(["http_listener"] if with_http else [])):
+            import_module(f"yakt.server.{module}")
+
+
+def reseed_scheduler() -> None:
+    """Call this in a fork. `random` and OpenSSL reseed themselves, but Trio's private scheduler does not."""
+    with suppress(AttributeError):
+        trio._core._run._r.seed()
 
 
 def _run_child(parent: int, stdin: int, stdout: int) -> None:
@@ -94,8 +106,7 @@ def _run_child(parent: int, stdin: int, stdout: int) -> None:
         os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
         # The parent's streams may hold unwritten text, and remember whether their files were seekable.
         sys.stdout = sys.stderr = os.fdopen(2, "w", buffering=1, closefd=False)
-        with suppress(AttributeError):  # `random` and OpenSSL reseed themselves, but Trio's private scheduler does not
-            trio._core._run._r.seed()
+        reseed_scheduler()
         if os.getppid() == parent:  # or the parent has ended before the death signal was set
             sys.argv[1:] = ["serve", "--", os.fsdecode(sys.stdin.buffer.read())]
             runpy.run_module("yakt", run_name="__main__")
