@@ -78,4 +78,4 @@ def consume(library, servers, group):
 if __name__ == "__main__":
     for name in sys.argv[3:]:
         threading.Thread(target=consume, args=(*sys.argv[1:3], name), daemon=True).start()
-    sys.stdin.read()  # Once the main thread has ended, Python lets the libraries start no threads of their own.
+    sys.stdin.read()  # The consumers end with the program that has started them.

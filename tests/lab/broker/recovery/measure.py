@@ -1,6 +1,6 @@
 """Measures how clients recover from an injected error, or on a real broker from the error's cause.
 
-    python -m tests.lab.broker.recovery.measure simulated|real groups|transactions|all-errors…
+    python -m tests.lab.broker.recovery.measure simulated|real groups|transactions|all-errors… [CLIENT…]
 
 `groups` prints each consumer's longest time between two commits, which is TICK_S if nothing fails. A star marks a
 consumer that had to be replaced. `all-errors` does that for every error of a commit, with librdkafka only.
@@ -35,7 +35,8 @@ HERE = Path(__file__).parent
 TICK_S = 1
 WATCH_S = 58
 """Longer than every client's default session."""
-ANSWER_S = 40
+ANSWER_S = 240
+"""On a busy machine, a JVM needs minutes to compile and start a client."""
 CLIENTS = ("confluent-kafka", "java", "kafka-python", "aiokafka")
 GROUP_ERRORS = {
     "classic/OffsetCommit": "UNKNOWN_MEMBER_ID ILLEGAL_GENERATION REBALANCE_IN_PROGRESS NOT_COORDINATOR",
@@ -100,7 +101,9 @@ def measure_groups(cluster, address, cases, clients):
 
     def tick_until(holds):
         with Wire(address) as wire:
-            eventually(lambda: wire.produce("ticks", encoded(b"tick"))[0] == 0 and holds(), pause_s=TICK_S)
+            eventually(
+                lambda: wire.produce("ticks", encoded(b"tick"))[0] == 0 and holds(), within_s=ANSWER_S, pause_s=TICK_S
+            )
 
     names = []
     with ExitStack() as stack:
@@ -154,9 +157,9 @@ def measure_transaction(cluster, wire, actor, case, name):
     return f"{time.monotonic() - start:.1f}{note}"
 
 
-def measure_transactions(cluster, address, cases):
+def measure_transactions(cluster, address, cases, clients):
     """The cases run one after another, because `fail` cannot choose a producer."""
-    for client in CLIENTS:
+    for client in clients:
         left = list(cases)
         while left:
             with (
@@ -173,6 +176,7 @@ def measure_transactions(cluster, address, cases):
 
 
 def main(brokers, *parts):
+    clients = [client for client in CLIENTS if client in parts] or CLIENTS
     with ExitStack() as stack:
         if brokers == "real":
             flags = "--brokers=1", f"--kafka-version={VERSION}", "--topic=ticks", "--topic=out"
@@ -182,13 +186,15 @@ def main(brokers, *parts):
             cluster = stack.enter_context(KafkaCluster(1, topics=["ticks", "out"]))
             address = cluster.bootstrap_servers
         if "groups" in parts:
-            print("case", *CLIENTS, sep=" | ")
-            measure_groups(cluster, address, cases_of(GROUP_ERRORS if cluster else GROUP_CAUSES), CLIENTS)
+            print("case", *clients, sep=" | ")
+            measure_groups(cluster, address, cases_of(GROUP_ERRORS if cluster else GROUP_CAUSES), clients)
         if "all-errors" in parts and cluster:
             cases = [f"classic/OffsetCommit/{code.name}" for code in ErrorCode if code]
             measure_groups(cluster, address, cases, CLIENTS[:1])
         if "transactions" in parts:
-            measure_transactions(cluster, address, cases_of(TRANSACTION_ERRORS if cluster else TRANSACTION_CAUSES))
+            measure_transactions(
+                cluster, address, cases_of(TRANSACTION_ERRORS if cluster else TRANSACTION_CAUSES), clients
+            )
 
 
 if __name__ == "__main__":
