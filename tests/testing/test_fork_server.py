@@ -64,7 +64,9 @@ def test_threads_get_clusters_of_their_own_from_one_server(server):
     assert status_of(server, "Threads") == "1"
 
 
+@pytest.mark.before_release
 def test_the_waiting_process_takes_at_most_60_mb(server):
+    KafkaCluster(1).open().close()  # The server compiles for its second cluster.
     assert int(status_of(server, "VmRSS")) * 1024 <= 60e6
 
 

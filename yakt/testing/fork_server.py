@@ -17,6 +17,7 @@ import socket
 import sys
 import tempfile
 import traceback
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, NoReturn
@@ -26,7 +27,7 @@ from yakt.testing.process_identity import ProcessIdentity
 
 with long_lived_objects():
     from yakt.lab.dev.forks import reseed_scheduler
-    from yakt.testing.preload import preload
+    from yakt.testing.preload import compile_ahead, import_modules
     from yakt.testing.process import PARENT_S, run_cluster
 
 PARAMETERS_S = 60.0
@@ -38,7 +39,7 @@ def main() -> None:
     """Fork a process for each request, until the parent has ended or has closed the socket."""
     parent, descriptor = map(int, sys.argv[1:])
     with long_lived_objects():
-        preload()
+        import_modules()
 
     # The server must not keep the log and the working directory of the first test in use.
     with open(os.devnull, "wb") as nowhere:
@@ -48,8 +49,10 @@ def main() -> None:
     signal.signal(signal.SIGCHLD, _reap)
     with socket.socket(fileno=descriptor) as requests:
         requests.settimeout(PARENT_S)
-        while request := _next_request(requests, parent):
-            directory, descriptors = request
+        for earlier_forks, (directory, descriptors) in enumerate(_receive(requests, parent)):
+            if earlier_forks == 1:  # A run with a single cluster would gain nothing from this work.
+                with long_lived_objects():
+                    compile_ahead()
             if os.fork() == 0:
                 requests.close()
                 _run_fork(directory, *descriptors)
@@ -57,15 +60,17 @@ def main() -> None:
                 os.close(received)
 
 
-def _next_request(requests: socket.socket, parent: int) -> tuple[Path, list[int]] | None:
+def _receive(requests: socket.socket, parent: int) -> Iterator[tuple[Path, list[int]]]:
     while True:
         try:
             directory, descriptors, _, _ = socket.recv_fds(requests, _PATH_SIZE_MAX, _DESCRIPTORS)
         except TimeoutError:
             if os.getppid() != parent:  # The parent's own forks may keep the socket open.
-                return None
+                return
         else:
-            return (Path(os.fsdecode(directory)), descriptors) if directory else None
+            if not directory:
+                return
+            yield Path(os.fsdecode(directory)), descriptors
 
 
 def _reap(_number: int, _frame: object) -> None:

@@ -1,7 +1,7 @@
 """Does once, in the fork server, what the brokers and the node of every cluster would otherwise do at their start.
 
 YAKt compiles codecs, parsers and patterns when they are first used, which is half of the CPU time of a forked cluster's
-start. Only what every start needs belongs here, because a run with a single test waits for all of it.
+start. Only what every start needs belongs here, because the server keeps it in memory between tests.
 """
 
 import gc
@@ -10,6 +10,7 @@ from importlib import import_module
 
 from yakt.config.file import parse_config
 from yakt.kafka import apis
+from yakt.lab.broker.free_memory import trim_heap
 from yakt.lab.dev.forks import import_node
 from yakt.line.compiled import line_reader, plain_reader
 from yakt.line.declarations import COMMANDS
@@ -18,7 +19,14 @@ from yakt.metadata import records, tags
 from yakt.metadata.secret_text import without_secrets
 from yakt.peer import codec as peer_codec
 
-_MODULES = ("yakt.cli", "yakt.client.argument_parser", "encodings.ascii", "encodings.idna")
+_MODULES = (
+    "yakt.cli",
+    "yakt.client.argument_parser",
+    "yakt.client.command_words",
+    "yakt.client.printing",
+    "encodings.ascii",
+    "encodings.idna",
+)
 _APIS = (
     (apis.API_VERSIONS, 3),
     *((api, api.max_version) for api in (apis.ENVELOPE, apis.FETCH, apis.DESCRIBE_QUORUM, apis.UPDATE_FEATURES)),
@@ -45,14 +53,19 @@ log = {}
 """Has the tables of a node's file. It is only parsed."""
 
 
-def preload() -> None:
-    """Import and compile. This opens no socket, starts no thread and draws no random number."""
+def import_modules() -> None:
+    """Import what a node, and the first requests, would import later."""
     import_node()
     for module in _MODULES:
         import_module(module)
+
+
+def compile_ahead() -> None:
+    """Compile codecs and parsers. This opens no socket, starts no thread and draws no random number."""
     _free_leftovers()
     _compile_codecs()
     _compile_parsers()
+    trim_heap()
 
 
 def _free_leftovers() -> None:

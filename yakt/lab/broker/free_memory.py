@@ -13,8 +13,14 @@ RETURN_S = 5.0
 
 
 async def return_free_memory() -> None:
-    """Runs until it is cancelled. Without glibc it returns at once."""
-    trim = getattr(ctypes.CDLL(None), "malloc_trim", None) if sys.platform == "linux" else None
-    while trim is not None:
+    """Runs until it is cancelled."""
+    while True:
         await trio.sleep(RETURN_S)
+        trim_heap()
+
+
+def trim_heap() -> None:
+    """Return free memory now. Without glibc this does nothing."""
+    trim = getattr(ctypes.CDLL(None), "malloc_trim", None) if sys.platform == "linux" else None
+    if trim is not None:
         trim(ctypes.c_size_t(0))
