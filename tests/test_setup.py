@@ -158,6 +158,31 @@ def test_a_python_without_venv_says_what_to_install(clone: Path) -> None:
     assert "apt-get install python3." in refused.stderr.splitlines()[-1]
 
 
+def test_a_venv_of_the_user_that_cannot_be_used_is_kept(clone: Path) -> None:
+    (clone / ".venv/lib/python3.9/site-packages/mine-1.dist-info").mkdir(parents=True)
+    (clone / "site").mkdir()
+    (clone / "site" / "venv.py").write_text("raise SystemExit('this test needs no new venv')\n")
+    assert "so it was moved into" in run(clone / "tools" / "yakt", cwd=clone, PYTHONPATH=str(clone / "site")).stderr
+    assert list(clone.glob(".venv-old-*/.venv/lib/*/*/mine-1.dist-info"))
+
+
+@pytest.mark.slow
+@pytest.mark.before_release
+@pytest.mark.parametrize("has_packages", [False, True])
+def test_the_installer_replaces_a_python_without_ensurepip_only_in_an_empty_venv(tmp_path, has_packages):
+    (tmp_path / "venv/bin").mkdir(parents=True)
+    (tmp_path / "venv/pyvenv.cfg").touch()
+    (tmp_path / "venv/bin/python").write_text('#!/bin/sh\n[ "$3" = "import sys" ]\n')
+    (tmp_path / "venv/bin/python").chmod(0o755)
+    if has_packages:
+        (tmp_path / "venv/lib/python3.12/site-packages/mine-1.dist-info").mkdir(parents=True)
+    write_wheel(tmp_path / "dist", "yakt", "1.0")
+    [wheel] = tmp_path.glob("dist/*.whl")
+    done = run(sys.executable, ROOT / "yakt/install", "venv", "venv", "--no-index", "--wheel", wheel, cwd=tmp_path)
+    is_untouched = not (tmp_path / "venv/pyvenv.cfg").read_text()
+    assert (done.returncode, is_untouched) == (has_packages, has_packages), done.stderr
+
+
 def test_usage(clone: Path) -> None:
     assert (
         run(sys.executable, clone / "tools" / "_setup.py", cwd=clone).stderr == "yakt: usage: _setup.py use | tests\n"

@@ -19,6 +19,7 @@ import os
 import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 OLDEST = (3, 11)
@@ -89,6 +90,15 @@ def venv_works():
         return False
     probe = "import sys, pip; sys.exit(sys.version_info < {!r})".format(OLDEST)  # noqa: UP032
     return subprocess.run([PYTHON, "-P", "-c", probe], capture_output=True, check=False).returncode == 0
+
+
+def keep_foreign_venv(installer):
+    """Move a `.venv` aside that cannot be used, if it has packages and another program has created it."""
+    is_ours = any(VENV.glob("lib/python3.*/site-packages/checkout.pth"))
+    if installer.has_packages(VENV) and not is_ours:
+        aside = Path(tempfile.mkdtemp(prefix=".venv-old-", dir=ROOT))
+        VENV.rename(aside / VENV.name)
+        say(f"warning: {VENV} has no Python 3.11 or newer with pip, so it was moved into {aside}")
 
 
 def make_venv():
@@ -168,6 +178,7 @@ def set_up(purpose, installer):
     if not works and (VENV / "pyvenv.cfg").is_file():
         works = installer.add_pip(str(PYTHON))  # A new venv would lack the packages that the user has put there.
     if not works:
+        keep_foreign_venv(installer)
         say(f"creating {VENV}")
         make_venv()
     link_checkout()

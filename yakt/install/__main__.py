@@ -311,6 +311,11 @@ def add_pip(python: str) -> bool:
     return can_import(python, "pip, tomllib")
 
 
+def has_packages(venv: Path) -> bool:
+    """Whether anything is installed in this venv."""
+    return any(venv.glob("lib/*/site-packages/*-info"))
+
+
 def _create_venv(venv: Path) -> None:
     # tomllib came with Python 3.11. Debian and Ubuntu ship ensurepip in a separate package.
     python = next((name for name in (*PYTHONS, sys.executable) if can_import(name, "ensurepip, tomllib")), None)
@@ -333,8 +338,15 @@ def _enter_venv(venv: Path) -> None:
         raise InstallError(f"{venv} has files, but is no venv: name a new directory")
     if not can_import(python, "sys"):
         _create_venv(venv)
-    elif not can_import(python, "pip"):
-        add_pip(python)  # Creating the venv again would rewrite its pyvenv.cfg for another Python.
+    elif not can_import(python, "pip") and not add_pip(python):
+        # Creating a venv again rewrites its pyvenv.cfg for another Python. Only an empty one has nothing to lose.
+        if has_packages(venv):
+            raise InstallError(
+                f"{venv} has no pip for Python 3.11 or newer: install pip there, or name a new directory"
+            )
+        for link in venv.glob("bin/python*"):
+            link.unlink()
+        _create_venv(venv)
     if not (venv / "pyvenv.cfg").exists() or not can_import(python, "pip, tomllib"):
         raise InstallError(f"{venv} is no venv of Python 3.11 or newer with pip: move it away, and repeat the command")
     os.execv(python, [python, "-I", *sys.argv])

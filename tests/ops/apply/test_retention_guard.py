@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from tests.ops.apply.model import DAY_MS, RETENTION, Copy, World, interrupt
 from tests.ops.apply.test_rollout import ROLL, done, unit
+from yakt.ops.apply.retention_guard import earlier_findings
 from yakt.ops.directory import ledger
 from yakt.ops.directory.paths import LEDGER
 
@@ -59,6 +60,8 @@ def test_the_broker_stays_stopped_until_the_cause_is_corrected():
 
 def test_an_accepted_value_reaches_all_brokers_and_needs_no_option_later():
     world, directory = held()
+    [line] = earlier_findings(directory.goal(accept=[RETENTION]), directory.ledger)
+    assert "an earlier run has stopped it" in line
     done(world, directory, accept=[RETENTION])
     assert sum("1 day instead of 365 days" in warning for warning in world.warnings) == 3
     directory.renewal += 1

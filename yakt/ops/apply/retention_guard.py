@@ -230,8 +230,8 @@ class RetentionGuard:
 
 
 def earlier_findings(goal: Goal, ledger: Ledger) -> Iterator[str]:
-    """The plan's lines about the brokers that an earlier run has stopped."""
-    for broker, expectation in _with_findings(goal, ledger):
+    """The plan's lines about the brokers that an earlier run has stopped, even if this run accepts the finding."""
+    for broker, expectation in _with_findings(attrs.evolve(goal, accept=frozenset()), ledger):
         yield (
             f"{broker}: an earlier run has stopped it, because {'; '.join(expectation.findings.values())}. Unless it "
             "starts with empty disks, the other replicas will delete what it has deleted: see "
