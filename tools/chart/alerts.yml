@@ -1,5 +1,6 @@
 # Alerts for Prometheus. Add this file to `rule_files`, and scrape each cluster in a job of its own whose name starts with
-# "yakt"; docs/operations.md shows how. The commands in the descriptions ask the nodes that $YAKT_SERVER names.
+# "yakt"; docs/without-init.md#set-up-alerts shows how.
+# The commands in the descriptions ask the nodes that $YAKT_SERVER names.
 groups:
   - name: yakt
     rules:
