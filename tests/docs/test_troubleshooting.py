@@ -70,7 +70,10 @@ def commands_on(page):
     return {command.replace("password=", "password=typed") for command in commands - ONLY_NAMED}  # `yakt` asks for it
 
 
-@pytest.mark.parametrize(("page", "count_min"), [("troubleshooting.md", 50), ("backups.md", 20), ("empty-disks.md", 8)])
+@pytest.mark.parametrize(
+    ("page", "count_min"),
+    [("troubleshooting.md", 45), ("partitions.md", 10), ("backups.md", 20), ("empty-disks.md", 8)],
+)
 def test_the_commands_can_be_typed(page, count_min):
     commands = commands_on(page)
     assert len(commands) >= count_min

@@ -29,7 +29,7 @@ def let_a_year_pass(cluster, *, left_s):
 def renew(cluster):
     certificate = cluster.hosts["n1"].root / "etc/yakt/node1.pem"
     old = certificate.read_text()
-    cluster.operator.change("security.md", "Renew the certificates")
+    cluster.operator.change("certificates.md", "Renew the certificates")
     assert certificate.read_text() != old
 
 
@@ -100,7 +100,7 @@ def _roll(cluster, only):
 def rotate_ca_by_steps(cluster):
     """Afterwards, neither a copy of an old key works, nor a password that was set with it."""
     operator = cluster.operator
-    trust, issue, finish = manual.scripts("security.md", "Rotate the CA")[0].splitlines()[::2]
+    trust, issue, finish = manual.scripts("certificates.md", "Rotate the CA")[0].splitlines()[::2]
     cluster.admin.run("cp cluster/b1/broker11.pem stolen.pem")
     operator.follow_printed(operator.type(trust))
     operator.follow_printed(operator.type(issue))
@@ -120,7 +120,7 @@ def rotate_ca_by_steps(cluster):
 
     assert "scram user=all-brokers" in printed
     assert "super_user_password" in cluster.ask("check", check=False)
-    assert "all-brokers" not in operator.follow_manual("security.md", "Lock out a stolen key", -1)
+    assert "all-brokers" not in operator.follow_manual("certificates.md", "Lock out a stolen key", -1)
     operator.follow_step(check)
 
 
@@ -137,7 +137,7 @@ def _find_forgotten_broker(cluster, steps, trial):
 
 def rotate_ca(cluster):
     cluster.admin.run("cp -a cluster second-laptop")
-    printed = cluster.operator.change("security.md", "Rotate the CA")
+    printed = cluster.operator.change("certificates.md", "Rotate the CA")
     assert printed.count("prometheus is locked out by this stage") == 2
 
     for host in cluster.nodes:

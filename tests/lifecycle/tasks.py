@@ -77,7 +77,7 @@ def edit_nodes(cluster):
 def install_release(cluster, wheel):
     """Upgrade or roll back."""
     cluster.operator.words["VERSION"] = wheel.version
-    cluster.operator.change("operations.md", "Rolling upgrade")
+    cluster.operator.change("upgrade.md", "Rolling upgrade")
     for host in cluster.nodes:
         assert wheel.version in cluster.ask(f"hello --server {host}")
         assert wheel.version in cluster.hosts[host].run("yakt --version")
@@ -87,16 +87,16 @@ def upgrade_kafka(cluster, kafka):
     operator = cluster.operator
     for host in BROKERS:
         software.install_kafka(cluster.hosts[host], kafka)
-    operator.change("operations.md", "Upgrade Kafka", 0)
+    operator.change("upgrade.md", "Upgrade Kafka", 0)
     for host in BROKERS:
         assert f"Kafka version: {kafka.version}" in cluster.hosts[host].journal("kafka")
 
 
 def raise_feature_levels(cluster):
     operator = cluster.operator
-    hint = re.findall('hint="(.*?)"', operator.follow_manual("operations.md", "Raise the feature levels"))[-1]
+    hint = re.findall('hint="(.*?)"', operator.follow_manual("upgrade.md", "Raise the feature levels"))[-1]
     operator.type(f"yakt {hint.removeprefix('yakt ')}")
-    operator.change("operations.md", "Upgrade Kafka", 1)
+    operator.change("upgrade.md", "Upgrade Kafka", 1)
     assert "hint=" not in cluster.ask("feature list")
 
 

@@ -119,13 +119,13 @@ def check_release_by_hand(cluster):
     """The venv of the old release has an extra, which the new one must get too."""
     host = cluster.hosts["n1"]
     software.bring_wheels(host)
-    cluster.operator.follow_manual("operations.md", "Roll back by hand", VERSION="0.9.0")
-    cluster.operator.follow_manual("operations.md", "Upgrade by hand", 2)
+    cluster.operator.follow_manual("without-init.md", "Roll back by hand", VERSION="0.9.0")
+    cluster.operator.follow_manual("without-init.md", "Upgrade by hand", 2)
     assert "n1 has 0.9.0" in cluster.operator.apply("--dry-run")
 
     host.sudo("cd /opt/yakt/lib/*/site-packages; install -D /dev/null gssapi-1.dist-info/RECORD")
     host.sudo("echo log = /var/tmp/pip.log >> /etc/pip.conf")
-    assert restarted(cluster.operator.change("operations.md", "Rolling upgrade")) == ["n1"]
+    assert restarted(cluster.operator.change("upgrade.md", "Rolling upgrade")) == ["n1"]
     assert "Requirement already satisfied: gssapi" in host.sudo("cat /var/tmp/pip.log")
 
 
@@ -133,7 +133,7 @@ def check_newer_python(cluster):
     """After an upgrade of the system, the venv has its packages where only the earlier Python would look."""
     cluster.hosts["n2"].sudo("systemctl stop yakt; mv /opt/yakt/lib/python3.* /opt/yakt/lib/python3.10")
     assert "only for an earlier Python: give YAKt's wheel" in cluster.operator.apply(status=1)
-    assert restarted(cluster.operator.change("operations.md", "Rolling upgrade")) == ["n2"]
+    assert restarted(cluster.operator.change("upgrade.md", "Rolling upgrade")) == ["n2"]
 
 
 CHECKS = (

@@ -173,7 +173,7 @@ def remove_programs(cluster):
 
 def rotate_ca(cluster):
     """The applications on the two listeners get no new files, and do not restart."""
-    cluster.operator.change("security.md", "Rotate the CA", options=QUICK_ROLL)
+    cluster.operator.change("certificates.md", "Rotate the CA", options=QUICK_ROLL)
 
 
 def take_access_away(cluster):

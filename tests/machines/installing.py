@@ -41,7 +41,7 @@ def _commands(printed, beginning):
 
 def follow_manual(cluster, heading, wheel, guests):
     """Replace the nodes' release with the first script of a section of the manual, on one guest at a time."""
-    script = manual.scripts("operations.md", heading)[0].replace("VERSION", wheel.version)
+    script = manual.scripts("without-init.md", heading)[0].replace("VERSION", wheel.version)
     for guest in guests:
         guest.run(f"cd /root; cp /mnt/{wheel.file.name} .\n{script}")
         assert wheel.version in guest.run("yakt --version")
@@ -50,5 +50,5 @@ def follow_manual(cluster, heading, wheel, guests):
 
 def require_mount(disk):
     """Add the manual's drop-in for a disk that the unit does not wait for."""
-    script = manual.scripts("operations.md", "Upgrade by hand")[1]
+    script = manual.scripts("without-init.md", "Upgrade by hand")[1]
     disk.guest.run(script.replace("DIRECTORY", disk.mount_point))

@@ -54,7 +54,7 @@ def production_settings():
 
 def raise_feature_levels(ask):
     """`ask` sends a line, and returns the pairs of the reply."""
-    for command in blocks("operations.md", "sh", "Raise the feature levels\n")[0].splitlines():
+    for command in blocks("upgrade.md", "sh", "Raise the feature levels\n")[0].splitlines():
         reply = ask(command.removeprefix("yakt "))
     if "hint" in reply:
         ask(reply["hint"])

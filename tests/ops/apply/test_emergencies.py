@@ -1,4 +1,4 @@
-"""The procedures of docs/security.md for expired certificates and a lost `cluster/admin`, on real nodes."""
+"""The procedures of docs/certificates.md for expired certificates and a lost `cluster/admin`, on real nodes."""
 
 import re
 import shutil
@@ -138,7 +138,7 @@ def let_expire(hosts, *names):
 
 @pytest.mark.parametrize("expired", [["n3"], ["n1", "n2"]], ids=["a follower", "the leader and a follower"])
 def test_nodes_whose_certificates_have_expired_get_new_ones_without_a_restart(hosts, operator, expired):
-    renew, _, _, apply = manual.scripts("security.md", "If the certificates have expired")
+    renew, _, _, apply = manual.scripts("certificates.md", "If the certificates have expired")
     let_expire(hosts, *(f"node{hosts[name].server.id}.pem" for name in expired))
     assert operator.type("yakt health") == WELL
     status, said = operator.attempt("yakt health --voter")
@@ -159,7 +159,7 @@ def test_nodes_whose_certificates_have_expired_get_new_ones_without_a_restart(ho
 
 
 def test_a_node_that_was_restarted_with_an_expired_certificate_returns_while_the_others_keep_running(hosts, operator):
-    renew, _, _, apply = manual.scripts("security.md", "If the certificates have expired")
+    renew, _, _, apply = manual.scripts("certificates.md", "If the certificates have expired")
     let_expire(hosts, "node3.pem")
     hosts["n3"].stop()
     hosts["n3"].start()
@@ -174,7 +174,7 @@ def test_a_node_that_was_restarted_with_an_expired_certificate_returns_while_the
 
 
 def test_expired_nodes_that_are_cut_off_from_the_valid_one_serve_after_a_stop_of_all_servers(hosts, operator):
-    renew, stop_all, _, apply = manual.scripts("security.md", "If the certificates have expired")
+    renew, stop_all, _, apply = manual.scripts("certificates.md", "If the certificates have expired")
     let_expire(hosts, "node1.pem", "node2.pem")
     hosts["n3"].stop()
     hosts["n3"].start()
@@ -188,7 +188,7 @@ def test_expired_nodes_that_are_cut_off_from_the_valid_one_serve_after_a_stop_of
 
 
 def test_a_cluster_whose_ca_has_expired_serves_again_with_a_new_one(hosts, operator):
-    first_stages, stop_all, last_stage = manual.scripts("security.md", "If the CA has expired")
+    first_stages, stop_all, last_stage = manual.scripts("certificates.md", "If the CA has expired")
     let_expire(hosts, "ca.pem")
     assert "expired" in operator.attempt("yakt health")[1]
     status, said = operator.attempt("yakt init cluster --renew")
@@ -206,8 +206,8 @@ def test_a_cluster_whose_ca_has_expired_serves_again_with_a_new_one(hosts, opera
 
 @pytest.mark.parametrize("lost", [ADMIN, CLUSTER], ids=str)
 def test_a_backup_of_admin_from_before_a_renewal_and_an_edit_manages_the_cluster_again(hosts, operator, lost):
-    [renew] = manual.scripts("security.md", "If `cluster/admin` is lost")
-    copy_from_hosts, *_ = manual.scripts("security.md", "Rebuild `cluster/admin` without a backup")
+    [renew] = manual.scripts("certificates.md", "If `cluster/admin` is lost")
+    copy_from_hosts, *_ = manual.scripts("certificates.md", "Rebuild `cluster/admin` without a backup")
     shutil.copytree(ADMIN, "backup")
     edit(f"{ADDRESSES['b2']}/server.properties", "node.id", "num.io.threads=3\nnode.id")
     operator.type("yakt init cluster --renew\nyakt apply cluster")
@@ -228,7 +228,9 @@ def test_a_backup_of_admin_from_before_a_renewal_and_an_edit_manages_the_cluster
 
 @pytest.mark.parametrize("lost", [ADMIN, CLUSTER], ids=str)
 def test_admin_is_rebuilt_without_a_backup_and_the_lost_login_stops_working(hosts, operator, lost):
-    copy_from_hosts, *stages = manual.scripts("security.md", "Rebuild `cluster/admin` without a backup")
+    [copy_from_hosts] = manual.scripts("certificates.md", "Rebuild `cluster/admin` without a backup")
+    [rotation] = manual.scripts("certificates.md", "Rotate the CA")
+    stages = re.findall("yakt init .*\nyakt apply .*\n", re.sub(" +#.*", "", rotation))
     shutil.copy(ADMIN / "admin.pem", "lost.pem")
     assert is_accepted(operator, "lost.pem", "n1")
     shutil.rmtree(lost)

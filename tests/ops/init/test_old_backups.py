@@ -63,7 +63,7 @@ def restore(backup):
 
 
 def advice_of_manual():
-    [script] = manual.scripts("security.md", "If `cluster/admin` is lost")
+    [script] = manual.scripts("certificates.md", "If `cluster/admin` is lost")
     return script.removeprefix("yakt ").strip()
 
 

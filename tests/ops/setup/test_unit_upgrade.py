@@ -21,7 +21,7 @@ def upgrade(tmp_path):
         (tmp_path / path).parent.mkdir(parents=True)
     (tmp_path / PACKAGED).write_text(OLD)
     (tmp_path / "new").write_text(NEW)
-    script = manual.scripts("operations.md", "Upgrade by hand")[0].replace("/etc/", "etc/").replace("/opt/", "opt/")
+    script = manual.scripts("without-init.md", "Upgrade by hand")[0].replace("/etc/", "etc/").replace("/opt/", "opt/")
 
     def run(unit):
         (tmp_path / INSTALLED).write_text(unit)
