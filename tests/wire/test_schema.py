@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from yakt.batch import Tags
 from yakt.errors import CodecError
 from yakt.ids import ZERO_UUID, Uuid
 from yakt.wire import decoding, encoding, interpreter
@@ -496,7 +497,22 @@ def test_a_schema_is_derived_from_annotations() -> None:
     assert schema_of(Endpoint).fields == struct_of(Endpoint, port=UINT16).fields
 
 
-@pytest.mark.parametrize("hint", [int, Int32 | None, list[str], tuple[str, str], str | bytes])
+def test_a_field_can_have_another_position_on_the_wire_than_in_its_class() -> None:
+    class Moved(Endpoint, frozen=True):
+        host: str = ""
+        rack: Annotated[str, wire(after="port")] = ""
+        tags: Tags = ()
+
+    assert [each.name for each in schema_of(Moved).fields] == ["port", "rack", "host"]
+    assert schema_of(Moved).keeps_tags
+
+
+def test_a_position_after_an_unknown_field_is_named() -> None:
+    with pytest.raises(TypeError, match=r"Wrong\.size: after='prot' must name an earlier field"):
+        schema_of(msgspec.defstruct("Wrong", [("size", Annotated[Int32, wire(after="prot")])]))
+
+
+@pytest.mark.parametrize("hint", [int, Int32 | None, list[str], tuple[str, str], str | bytes, "str"])
 def test_an_annotation_without_a_type_on_the_wire_is_named(hint: Any) -> None:
     with pytest.raises(TypeError, match=r"Wrong\.size: .* has no type on the wire"):
         schema_of(msgspec.defstruct("Wrong", [("size", hint)]))
