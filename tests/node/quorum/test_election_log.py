@@ -6,6 +6,7 @@ from tests.logs import capture_logs
 from tests.node.cluster import Cluster
 from yakt.node.assembly import log_elections
 from yakt.raft import events
+from yakt.raft.messages import VoteRequest
 
 
 def kill(cluster, leader):
@@ -68,3 +69,43 @@ def test_a_leader_that_nobody_fetches_from_says_so() -> None:
     with capture_logs() as lines:
         cluster.run(5)
     assert [line["because"][:33] for line in lines] == ["too few voters have fetched from "]
+
+
+def enter_next_epoch(node, candidate):
+    request = VoteRequest(
+        epoch=node.driver.core.epoch + 1,
+        candidate=candidate.driver.core.me,
+        last_epoch=0,
+        log_end_offset=0,
+        pre_vote=False,
+    )
+    node.driver.take(events.Received(candidate.id, request, 1))
+
+
+def test_a_leader_names_the_voter_that_has_told_it_of_a_later_epoch() -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    cluster.run(1)
+    candidate = cluster.others(leader)[0]
+    log_elections(leader.driver)
+    with capture_logs() as lines:
+        enter_next_epoch(leader, candidate)
+    assert f"a message from node {candidate.id} " in lines[0]["because"]
+
+
+def test_a_leader_names_the_observer_whose_later_epoch_causes_an_election() -> None:
+    cluster = Cluster(size=4, kraft_version=1)
+    leader = cluster.elect()
+    cluster.run(1)
+    observer, candidate, _ = cluster.others(leader)
+    leader.driver.take(events.RemoveVoterRequested(observer.driver.core.me))
+    cluster.run(1)
+    assert not observer.driver.core.is_voter
+
+    cluster.kill(candidate)
+    log_elections(leader.driver)
+    with capture_logs() as lines:
+        enter_next_epoch(observer, candidate)
+        cluster.run(5)
+    [cause] = [line["because"] for line in lines if line["event"] == "this node no longer leads"]
+    assert f"node {observer.id}, an observer, " in cause

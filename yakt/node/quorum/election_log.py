@@ -3,6 +3,7 @@
 from yakt.logger import logger
 from yakt.node.replica.driver import Driver
 from yakt.raft import events
+from yakt.raft.messages import FetchRequest
 from yakt.raft.roles import Candidate, Follower, Leader, LeaderContact, Prospective, Resigned, Role
 
 
@@ -30,7 +31,7 @@ class ElectionLog:
     def _why_not_leading(self, before: Leader, after: Role, event: events.Event) -> str:
         core = self._driver.core
         if not isinstance(after, Resigned):
-            return "another node has started a later epoch"
+            return _source_of_later_epoch(event)
         if isinstance(event, events.ShutdownRequested):
             return "it is being stopped"
         if not core.is_voter:
@@ -43,6 +44,18 @@ class ElectionLog:
                 return f"no broker has reached it, so it hands over to node {before.transfer.to}"
             return f"it was asked to hand over to node {before.transfer.to}"
         return "too few voters have fetched from it in time: they are down, cut off, or short of CPU time"
+
+
+def _source_of_later_epoch(event: events.Event) -> str:
+    """Name the node from which a leader has learnt of a later epoch. That node need not have started the epoch."""
+    cause = "another node has started a later epoch"
+    match event:
+        case events.Received(source=int(node_id), message=FetchRequest()):  # A voter's fetch never deposes a leader.
+            return f"{cause}: node {node_id}, an observer, is in that epoch and cannot follow without a new election"
+        case events.Received(source=int(node_id)):
+            return f"{cause}, as a message from node {node_id} shows"
+        case _:
+            return cause
 
 
 def _why_not_following(before: Follower, after: Role) -> str:
