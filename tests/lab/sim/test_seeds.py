@@ -115,4 +115,4 @@ def test_a_bare_majority_recovers_amid_changes_of_the_voters(seed: int) -> None:
 def test_an_overwritten_addition_may_keep_a_bare_majority_from_electing_and_is_counted() -> None:
     outcome = simulate(4019116)
     assert not outcome.check, outcome.message
-    assert "L23 BareMajorityRecovers" in str(outcome.excuses)
+    assert "L23 BareMajorityRecovers, since the connected voters had become too few" in str(outcome.excuses)

@@ -9,6 +9,7 @@ import pytest
 from yakt.lab.sim import command
 from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.seed import simulate
+from yakt.lab.sim.summary import Summary
 
 EARLIER_KEYS = (
     "seeds events failures committed reads seconds events_per_second excuses seeds_fully_checked seeds_without_writes"
@@ -37,6 +38,14 @@ def test_the_summary_counts_seeds_apart_from_excuses(idle, closing_line):
     assert "excuses=3  seeds_fully_checked=2  seeds_without_writes=1  " in line
 
 
+def test_a_seed_that_repeats_an_excuse_counts_as_one_seed(idle):
+    summary = Summary()
+    for excuses in (("a", "a", "a", "b"), ("b",), ()):
+        summary.add(attrs.evolve(idle, excuses=excuses))
+    assert summary.lines(1.0)[:-1] == ["excused     3: a (in 1 of 3 seeds)", "excused     2: b (in 2 of 3 seeds)"]
+    assert summary.as_json(1.0)["seeds_by_excuse"] == {"a": 1, "b": 2}
+
+
 def test_the_shares_leave_out_the_bootstrap_and_are_never_rounded_up(idle, closing_line):
     three_leaders = attrs.evolve(idle, acknowledged_during_faults=1, leaders_during_faults=3)
     four_leaders = attrs.evolve(three_leaders, leaders_during_faults=4)
@@ -50,7 +59,7 @@ def test_scripts_find_the_earlier_keys_in_their_places(idle, closing_line):
     keys = [pair.partition("=")[0] for pair in closing_line([idle]).split()]
     summary = json.loads(closing_line([attrs.evolve(idle, excuses=("a",))], as_json=True))["summary"]
     assert keys[:10] == EARLIER_KEYS.split()
-    assert (list(summary), summary["excuses"]) == (keys, {"a": 1})
+    assert (list(summary), summary["excuses"]) == ([*keys, "seeds_by_excuse"], {"a": 1})
 
 
 def test_a_run_without_seeds_has_a_summary(closing_line):

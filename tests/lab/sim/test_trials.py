@@ -61,6 +61,18 @@ def test_a_leader_that_alone_has_the_record_of_its_removal_is_no_excuse(idle):
     assert liveness.can_go_on_with(idle, [leader.id, follower.id])
 
 
+def test_not_waiting_for_a_node_that_has_missed_its_removal_counts_as_an_excuse(idle, monkeypatch):
+    [leader] = idle.operator.leaders
+    follower, removed = (node for node in idle.nodes.values() if node is not leader)
+    idle.network.blocked = frozenset(both_ways([(leader.id, removed.id)]))
+    leader.change_voters(RemoveVoterRequested(removed.key))
+    idle.scheduler.run(until=idle.scheduler.now + 1.0)
+    monkeypatch.setattr(majority_trial, "choose_majority", lambda *_: ([leader.id, follower.id], frozenset()))
+    majority_trial.run_majority_trial(idle, removed)
+    [excuse] = idle.lineages.excuses
+    assert "had missed its removal" in excuse
+
+
 def test_a_healthy_cluster_passes_the_idle_trials(idle):
     run_idle_trials(idle, limit=5.0)
     assert idle.lineages.main.answers.answered == 3

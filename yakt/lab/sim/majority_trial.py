@@ -41,6 +41,8 @@ def run_majority_trial(simulation: Simulation, left_out: SimulatedNode) -> None:
     if not _has_recovered(simulation):
         # A change of the voters that was under way has taken effect since, and needs more nodes than the members.
         simulation.lineages.excuse(f"{CHECK}, since the connected voters had become too few")
+    elif _lagging_nodes(simulation, simulation.operator.leaders[-1]):
+        simulation.lineages.excuse(f"{CHECK}, since a node that had missed its removal was not awaited")
 
     for client in simulation.clients:
         client.resume()
@@ -57,17 +59,25 @@ def _has_recovered(simulation: Simulation) -> bool:
     if leader.high_watermark < end_offset or end_offset < leader.checker.committed_end:
         return False
 
+    # A leader that has just been cut off still has its role, and may have nothing left to commit.
+    voters = leader.checker.voters_of(leader.disk)
+    has_majority = sum(node.key in voters for node in _connected_nodes(simulation, leader)) > len(voters) // 2
+    return has_majority and all(_has_missed_its_removal(node, voters) for node in _lagging_nodes(simulation, leader))
+
+
+def _connected_nodes(simulation: Simulation, leader: SimulatedNode) -> list[SimulatedNode]:
+    """The responsive nodes whose links with the leader work in both directions, including the leader."""
     blocked = simulation.network.blocked
-    connected = [
+    return [
         node
         for node in simulation.operator.members
         if node.is_responsive and (node.id, leader.id) not in blocked and (leader.id, node.id) not in blocked
     ]
-    # A leader that has just been cut off still has its role, and may have nothing left to commit.
-    voters = leader.checker.voters_of(leader.disk)
-    has_majority = sum(node.key in voters for node in connected) > len(voters) // 2
-    lagging = [node for node in connected if node.applied_end < end_offset]
-    return has_majority and all(_has_missed_its_removal(node, voters) for node in lagging)
+
+
+def _lagging_nodes(simulation: Simulation, leader: SimulatedNode) -> list[SimulatedNode]:
+    """The connected nodes that have not applied the leader's whole log."""
+    return [node for node in _connected_nodes(simulation, leader) if node.applied_end < leader.disk.end_offset]
 
 
 def _has_missed_its_removal(node: SimulatedNode, voters: frozenset[ReplicaKey]) -> bool:

@@ -20,6 +20,7 @@ class Summary:
     committed: int = 0
     reads: int = 0
     excuses: Counter[str] = attrs.Factory(Counter)
+    seeds_by_excuse: Counter[str] = attrs.Factory(Counter)
     fully_checked: int = 0
     without_writes: int = 0
     # The next three leave out the runs about the bootstrap, which are not meant to reach a failover.
@@ -35,6 +36,7 @@ class Summary:
         self.committed += outcome.committed
         self.reads += outcome.reads
         self.excuses.update(outcome.excuses)
+        self.seeds_by_excuse.update(set(outcome.excuses))
         self.fully_checked += not outcome.excuses
 
         has_writes = outcome.acknowledged_during_faults > 0
@@ -52,12 +54,19 @@ class Summary:
 
     def lines(self, seconds: float) -> list[str]:
         """A line for each reason of an excuse, and the closing line."""
-        excused = [f"excused {count:>5}: {reason}" for reason, count in self.excuses.most_common()]
-        fields = self.as_json(seconds) | {"excuses": self.excuses.total()}
+        excused = [
+            f"excused {count:>5}: {reason} (in {self.seeds_by_excuse[reason]} of {self.seeds} seeds)"
+            for reason, count in self.excuses.most_common()
+        ]
+        fields = self._fields(seconds) | {"excuses": self.excuses.total()}
         return [*excused, "  ".join(f"{key}={value}" for key, value in fields.items())]
 
     def as_json(self, seconds: float) -> dict[str, object]:
-        """The fields of the closing line, with the excuses by reason."""
+        """The fields of the closing line, with the excuses by reason, and the number of seeds that had each."""
+        seeds_by_excuse = {reason: self.seeds_by_excuse[reason] for reason, _ in self.excuses.most_common()}
+        return self._fields(seconds) | {"seeds_by_excuse": seeds_by_excuse}
+
+    def _fields(self, seconds: float) -> dict[str, object]:
         return {
             "seeds": self.seeds,
             "events": self.events,
