@@ -496,14 +496,14 @@ def test_random_messages_round_trip(sample: tuple[PeerApi, PeerMessage], correla
 
 
 @given(st.binary(max_size=200), st.sampled_from([name for name in NAMES if name in SAMPLES]))
-def test_garbage_after_a_valid_header_is_a_codec_error(garbage: bytes, name: str) -> None:
+def test_garbage_after_a_valid_header_decodes_or_is_a_codec_error(garbage: bytes, name: str) -> None:
     payload = encode(name)[4:17] + garbage
     with suppress(CodecError):
         codec.decode(payload, PROTOCOL)
 
 
 @given(st.data(), st.sampled_from(list(SAMPLES)))
-def test_damaged_bytes_are_a_codec_error(data: st.DataObject, name: str) -> None:
+def test_damaged_bytes_decode_or_are_a_codec_error(data: st.DataObject, name: str) -> None:
     payload = bytearray(encode(name)[4:])
     for _ in range(data.draw(st.integers(1, 4))):
         payload[data.draw(st.integers(0, len(payload) - 1))] = data.draw(st.integers(0, 255))
