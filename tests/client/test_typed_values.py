@@ -5,7 +5,6 @@ import pytest
 from yakt import cli
 from yakt.client import one_shot
 from yakt.client.command_words import needs_translation, read_command
-from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.servers import choose_servers, find_servers
 from yakt.client.translation import translate_line, translate_words
 from yakt.line.common_options import SHARED, keys_of
@@ -13,6 +12,7 @@ from yakt.line.connection_commands import ZooKeeperWord
 from yakt.line.declarations import COMMANDS
 from yakt.line.grammar import usage_fault
 from yakt.line.mistaken_options import find_meant_option
+from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 
 
 @pytest.mark.parametrize(

@@ -5,17 +5,16 @@ subcommands with their options, the commands of the line protocol, and the topic
 """
 
 import argparse
-import os
 from collections.abc import Iterator, Sequence
 
 from yakt.cli import SUBCOMMANDS, is_for_server, load_subcommand, subcommand_first
-from yakt.client.blocking_client import BlockingClient
 from yakt.client.command_words import split_options
 from yakt.client.completion import NAMES_TIMEOUT_S, complete_line
-from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
+from yakt.client.connection_options import ConnectionOptions
 from yakt.client.exit_status import DONE
 from yakt.errors import YaktError
 from yakt.line.completion import Suggestion
+from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS, OptionError
 from yakt.metadata.answers import Row
 
 BASH = """\
@@ -96,12 +95,12 @@ def complete_arguments(text: str) -> list[Suggestion]:
         return [Suggestion(f"{word} ", len(last)) for word in dict.fromkeys(found) if word.startswith(last)]
     try:
         return _complete_for_server(words, last)
-    except ValueError:  # a connection option is wrong, or its value is being typed
+    except OptionError:  # a connection option is wrong, or its value is being typed
         return []
 
 
 def _complete_for_server(words: Sequence[str], last: str) -> list[Suggestion]:
-    """Complete a line of the protocol, with the names that the cluster knows. Raises ValueError."""
+    """Complete a line of the protocol, with the names that the cluster knows. Raises OptionError."""
     items, options = split_options(words)
     if last.startswith("-") and "=" not in last:
         own = [
@@ -112,15 +111,14 @@ def _complete_for_server(words: Sequence[str], last: str) -> list[Suggestion]:
         return complete_line(" ".join([*items, last]), _no_names) + own
     if not items:
         return complete_arguments(last)
-    servers, user, ca, cert, key = map(options.get, CONNECTION_OPTIONS)
-    if not os.environ.get("YAKT_PASSWORD"):
-        user = ""  # completion cannot prompt for a password
-    with BlockingClient(servers, timeout=NAMES_TIMEOUT_S, ca=ca, cert=cert, key=key, user=user) as client:
+    connection = ConnectionOptions(options)
+    login = connection.find_login()  # Completion cannot prompt for a password.
+    with connection.create_client(login, NAMES_TIMEOUT_S) as client:
 
         def ask(line: str) -> Sequence[Row]:
             try:
                 return client.ask_line(f"{line} read=local").rows
-            except YaktError:
+            except (YaktError, UnicodeError):  # The word that is being typed may not be valid UTF-8.
                 return ()
 
         return complete_line(" ".join([*items, last]), ask)

@@ -41,7 +41,7 @@ class CheckingParser(argparse.ArgumentParser):
         for word in given:
             # After an unknown flag, argparse would take the password as a verb or a file, and complain about that.
             flag = re.match(rf"--[a-z.-]*{SECRET_WORD}(?==|$)", word)
-            if flag and not any(known.startswith(flag[0]) for known in self._option_string_actions):
+            if flag and flag[0] not in self._option_string_actions:
                 self.error(f"there is no option {flag[0]}: set YAKT_PASSWORD for nodes, or --command-config for Kafka")
 
         parsed, unknown = self.parse_known_args(given, namespace)
@@ -60,6 +60,12 @@ class CheckingParser(argparse.ArgumentParser):
                 self.error(f"{name} is empty, perhaps because a variable is not set: give it a value")
             complain(f"{self.prog}: warning: {name} is empty")
         return parsed, rest
+
+    def _get_option_tuples(self, option_string: str) -> Any:
+        # A flag that mentions a secret cannot be abbreviated. Otherwise `--pass SECRET` could stand for a flag that
+        # takes the name of a password's file, and the error about that file would repeat the secret.
+        matches = super()._get_option_tuples(option_string)
+        return [match for match in matches if not re.search(SECRET_WORD, match[1])]
 
     def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
         # No public hook sees the text of every argument: an action gets Path("."), and cannot tell that it was "".

@@ -5,7 +5,6 @@ import sys
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 
-from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, USAGE
 from yakt.client.flags import CONFIG, flags_of, takes_configs, with_declared_name
 from yakt.client.invocation import find_dialect
@@ -15,6 +14,7 @@ from yakt.client.terminal_help import TerminalHelp, flag_usage
 from yakt.client.translation import find_spec
 from yakt.line.grammar import usage_fault
 from yakt.line.help import help_lines
+from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.line.registry import CommandSpec
 
 _WIDTH = 80

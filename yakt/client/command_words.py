@@ -10,8 +10,9 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS, repetition_warning
+from yakt.client.connection_options import repetition_warning
 from yakt.client.output import complain
+from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS, OptionError
 from yakt.line.requests import DRY_RUN_NAMES, line_of_arguments, looks_like_flag
 
 PASSWORD = "password="
@@ -98,7 +99,7 @@ def _check_user_of_quota(items: Sequence[str], logins: int) -> None:
 
 
 def split_options(words: Sequence[str], more: Mapping[str, str] | None = None) -> tuple[list[str], dict[str, str]]:
-    """Separate the words of the command from the options of the program. Raises ValueError."""
+    """Separate the words of the command from the options of the program. Raises OptionError."""
     items, given = _split(words, more)
     return items, dict(given)
 
@@ -112,13 +113,13 @@ def _split(words: Sequence[str], more: Mapping[str, str] | None) -> tuple[list[s
         flag, equals, value = word.partition("=")
         if flag in FORMAT_OPTIONS:
             if equals:
-                raise ValueError(f"{flag} takes no value")
+                raise OptionError(f"{flag} takes no value")
             options.append((flag, ""))
         elif flag in needs:
             value = value if equals else next(rest, "")
             options.append((flag, value))
             if not value or (not equals and value.startswith(("--", "check="))):
-                raise ValueError(f"{flag} needs {needs[flag]}")
+                raise OptionError(f"{flag} needs {needs[flag]}")
         elif word == "--":
             items += [word, *rest]
         else:
@@ -126,7 +127,7 @@ def _split(words: Sequence[str], more: Mapping[str, str] | None) -> tuple[list[s
     try:
         "".join(items).encode()
     except UnicodeEncodeError:
-        raise ValueError("the command is not valid UTF-8: check the encoding of your terminal or script") from None
+        raise OptionError("the command is not valid UTF-8: check the encoding of your terminal or script") from None
     return items, options
 
 

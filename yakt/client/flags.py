@@ -8,11 +8,11 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from yakt.client.broker_reads import can_ask_brokers
-from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.line.arguments import Boolean, Names, OffsetOrTime, shown
 from yakt.line.common_options import keys_of, option_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.mistaken_options import find_meant_option
+from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.line.registry import CommandSpec, Option, find_similar
 from yakt.line.requests import looks_like_flag
 from yakt.line.words import KEYED

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from yakt.client.connection_options import CONNECTION_OPTIONS
+from yakt.client.connection_options import ConnectionOptions
 from yakt.client.dialect import Dialect
 
 _PACKAGE = Path(__file__).parents[1]
@@ -31,7 +31,7 @@ def dialect_of_subcommand(arguments: Mapping[str, Any]) -> Dialect:
     if brokers := arguments.get("bootstrap_server"):
         given = {"--bootstrap-server": ",".join(map(str, brokers))}
     else:
-        given = {flag: arguments.get(flag.removeprefix("--"), "") for flag in CONNECTION_OPTIONS}
+        given = dict(ConnectionOptions.from_arguments(arguments).given)
     given["--command-config"] = arguments.get("command_config", "")
     dialect = find_dialect({flag: str(value) for flag, value in given.items() if value})
     return msgspec.structs.replace(dialect, asks_cluster="server" in arguments)

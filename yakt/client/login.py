@@ -1,10 +1,10 @@
-"""Finds a client's login: a user and a password, from options, the environment or a prompt. Imports little."""
+"""Finds a client's login: a user and a password, from arguments or the environment. Imports little."""
 
 import os
-import sys
 from typing import NamedTuple
 
 from yakt.client.secret_arguments import shown_user
+from yakt.line.program_options import OptionError
 from yakt.line.requests import format_line
 
 
@@ -33,18 +33,5 @@ def choose_login(user: str | None, password: str | None) -> Login | None:
         return None
     password = os.environ.get("YAKT_PASSWORD", "") if password is None else password
     if not password:
-        raise ValueError(f"user {shown_user(user)} needs a password: set YAKT_PASSWORD")
+        raise OptionError(f"user {shown_user(user)} needs a password: set YAKT_PASSWORD")
     return Login(user, password)
-
-
-def ask_login(option: str) -> Login | None:
-    """The login of a command: the user of `--user`, else of `$YAKT_USER`; None without one.
-
-    The password is that of `$YAKT_PASSWORD`, or is typed at the terminal. Raises ValueError if there is neither.
-    """
-    user = option or os.environ.get("YAKT_USER", "")
-    if user and not os.environ.get("YAKT_PASSWORD") and sys.stdin is not None and sys.stdin.isatty():
-        import getpass
-
-        return choose_login(user, getpass.getpass(f"password of {shown_user(user)}: "))
-    return choose_login(user, None)

@@ -6,6 +6,7 @@ All clients share this, also the one-shot command, so it imports little.
 import os
 from collections.abc import Sequence
 
+from yakt.line.program_options import OptionError
 from yakt.net.address import Address, refuse_login
 
 DEFAULT_PORT = 7201
@@ -43,7 +44,7 @@ def find_servers(option: str) -> tuple[Address, ...]:
             try:
                 return parse_servers(text)
             except ValueError as exc:
-                raise ValueError(f"{name}: {exc}") from None
+                raise OptionError(f"{name}: {exc}") from None
     return parse_addresses(DEFAULT_SERVERS)
 
 

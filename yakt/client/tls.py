@@ -6,8 +6,9 @@
 import os
 from typing import TYPE_CHECKING, TypeAlias
 
+from yakt.line.program_options import OptionError
+
 if TYPE_CHECKING:
-    import argparse
     import ssl
     from pathlib import Path
 
@@ -30,9 +31,9 @@ def find_tls(ca: File = None, cert: File = None, key: File = None) -> "ssl.SSLCo
     if not (ca or cert or key):
         return None
     if any("PRIVATE KEY-" in str(file) for file in (ca, cert, key)):  # The errors below would repeat it.
-        raise ValueError("a private key was given in place of a file's name: save it in a file, and name that")
+        raise OptionError("a private key was given in place of a file's name: save it in a file, and name that")
     if key and not cert:
-        raise ValueError("a key needs its certificate: --cert or $YAKT_CERT")
+        raise OptionError("a key needs its certificate: --cert or $YAKT_CERT")
     import ssl
     from pathlib import Path
 
@@ -41,14 +42,14 @@ def find_tls(ca: File = None, cert: File = None, key: File = None) -> "ssl.SSLCo
     try:
         context = ssl.create_default_context(cafile=ca)
     except OSError as exc:
-        raise ValueError(str(pem_files.unusable("authorities", Path(ca)) if ca else exc)) from None
+        raise OptionError(str(pem_files.unusable("authorities", Path(ca)) if ca else exc)) from None
     context.verify_flags = pem_files.VERIFY_FLAGS
     try:
         if cert:
             pem_files.load_certificate(context, Path(cert), Path(key or cert))
     except pem_files.CredentialsError as exc:
         advice = "; name the key with --key or $YAKT_KEY" if exc.part == "key" and not key else ""
-        raise ValueError(f"{exc}{advice}") from None
+        raise OptionError(f"{exc}{advice}") from None
     return context
 
 
@@ -76,12 +77,3 @@ def choose_for_process(ca: File = None, cert: File = None, key: File = None) -> 
         else:
             os.environ.pop(name, None)
     find_tls()
-
-
-def use_tls_options(arguments: "argparse.Namespace") -> None:
-    """Have all connections of this process use the files of `--ca`, `--cert` and `--key`. Raises ValueError."""
-    choose_for_process(
-        arguments.ca or os.environ.get("YAKT_CA"),
-        arguments.cert or os.environ.get("YAKT_CERT"),
-        arguments.key or os.environ.get("YAKT_KEY"),
-    )

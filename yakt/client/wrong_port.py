@@ -10,9 +10,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from yakt.client.blocking_connection import BlockingConnection
+from yakt.client.connection_options import ConnectionOptions
 from yakt.client.output import complain
-from yakt.client.servers import DEFAULT_PORT, find_servers
-from yakt.client.tls import find_tls
+from yakt.client.servers import DEFAULT_PORT
 from yakt.net.address import Address
 
 if TYPE_CHECKING:
@@ -70,8 +70,9 @@ def diagnose_port(address: Address, tls: "ssl.SSLContext | None") -> WrongPort |
 
 def report_wrong_ports(arguments: Mapping[str, str]) -> None:
     """Explain on standard error why a subcommand with these connection options may have reached no node."""
-    tls = find_tls(arguments.get("ca"), arguments.get("cert"), arguments.get("key"))
-    for server in find_servers(arguments["server"]):
+    options = ConnectionOptions.from_arguments(arguments)
+    tls = options.find_tls()
+    for server in options.find_servers():
         # A subcommand has the same exit status if a node has answered, but knows no leader.
         with suppress(OSError), BlockingConnection(server, tls=tls) as connection:
             connection.send("HELLO 1")

@@ -10,11 +10,12 @@ from collections.abc import Mapping
 
 from yakt.errors import RefusedError
 from yakt.line.common_options import SHARED
+from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.line.registry import WORD_SIZE_MAX, find_similar
 from yakt.line.requests import DRY_RUN_NAMES
 from yakt.metadata.commands import SetConfigs
 
-_FLAGS = ("server", "user", "ca", "cert", "key", "json", "raw", "help", "config", "bootstrap-server", "command-config")
+_FLAGS = (*CONNECTION_OPTIONS, *FORMAT_OPTIONS, "--help", "--config", "--bootstrap-server", "--command-config")
 """The flags of the `yakt` command that stand for no option of a line."""
 _SHORT_SIZE_MAX = 4
 """A name of up to this many letters must match exactly, because too many other words differ from it by one letter."""
@@ -27,7 +28,7 @@ def _fold(name: str) -> str:
 _MEANINGS: Mapping[str, str] = {
     **{_fold(key): key for key in SHARED["write"]},
     **{_fold(name): "check" for name in DRY_RUN_NAMES},
-    **{_fold(name): f"--{name}" for name in _FLAGS},
+    **{_fold(flag): flag for flag in _FLAGS},
 }
 _LONG_NAMES = tuple(name for name in _MEANINGS if len(name) > _SHORT_SIZE_MAX)
 

@@ -9,15 +9,15 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from yakt.client.connection_options import ConnectionOptions, add_connection_option, forget_credentials
 from yakt.client.exit_status import TROUBLE
-from yakt.client.login import ask_login
-from yakt.client.tls import choose_for_process
 from yakt.errors import ConfigError
 from yakt.lab.bench import image, loop
 from yakt.lab.bench.cluster import own_cluster, sync_ms
 from yakt.lab.bench.cluster_benchmark import BESIDE_BROKERS, KINDS, WRITES, ClusterBenchmark, note
 from yakt.lab.bench.load import Shape
 from yakt.lab.bench.swarm_process import run_swarm
+from yakt.line.program_options import CREDENTIAL_FLAGS
 from yakt.net.address import Address
 
 SHAPES = "1,16,128,8x16,1000,10x100"
@@ -35,20 +35,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="measure this running cluster, HOST:PORT[,…], and afterwards delete everything that the benchmark "
         "created (default: start a new cluster; $YAKT_SERVER is ignored)",
     )
-    for name, of in (
-        ("ca", "the trusted certificate authorities"),
-        ("cert", "the client certificate"),
-        ("key", "the private key of the client certificate"),
-    ):
-        parser.add_argument(
-            f"--{name}", metavar="FILE", help=f"for a --server with TLS: {of} (default: $YAKT_{name.upper()})"
-        )
-    parser.add_argument(
-        "--user",
-        default="",
-        help="log in to --server as this user (default: $YAKT_USER); the password is read from $YAKT_PASSWORD, or "
-        "prompted for",
-    )
+    for flag in CREDENTIAL_FLAGS:
+        add_connection_option(parser, flag)
     parser.add_argument(
         "--nodes", type=int, choices=(1, 3, 5), default=3, help="the number of nodes in the new cluster (default: 3)"
     )
@@ -102,8 +90,7 @@ def run(arguments: argparse.Namespace) -> int:
         return loop.run(kinds, shapes, seconds, check=arguments.check, as_json=arguments.json)
     seconds = 3.0 if arguments.seconds is None else arguments.seconds
     name = f"bench-{os.getpid()}"
-    _choose_tls(arguments)
-    _choose_login(arguments)
+    _choose_credentials(ConnectionOptions.from_arguments(vars(arguments)))
     if arguments.server:
         addresses = _parse_servers(arguments.server)
         note(f"loading the cluster at {', '.join(map(str, addresses))}")
@@ -120,29 +107,19 @@ def run(arguments: argparse.Namespace) -> int:
         return _measure(benchmark, kinds, shapes, arguments)
 
 
-def _choose_tls(arguments: argparse.Namespace) -> None:
-    """Have all connections, and the swarm, use the files that are named; a new cluster has no TLS."""
-    options = {name: getattr(arguments, name) for name in ("ca", "cert", "key")}
-    if not arguments.server and any(options.values()):
-        raise ConfigError(["yakt bench: --ca, --cert and --key are for an existing cluster; add --server"])
-    try:
-        if arguments.server:
-            choose_for_process(*(file or os.environ.get(f"YAKT_{name.upper()}") for name, file in options.items()))
-        else:
-            choose_for_process()
-    except ValueError as exc:
-        raise ConfigError([f"yakt bench: {exc}"]) from None
-
-
-def _choose_login(arguments: argparse.Namespace) -> None:
-    """Have all connections, and the swarm, log in as the user who is named; a new cluster has no users."""
-    if not arguments.server:
-        if arguments.user:
-            raise ConfigError(["yakt bench: --user is for an existing cluster; add --server"])
-        os.environ.pop("YAKT_USER", None)
+def _choose_credentials(options: ConnectionOptions) -> None:
+    """Have all connections, and the swarm, use the TLS files and the login that are named. A new cluster has none."""
+    if "--server" not in options.given:
+        if options.given:
+            raise ConfigError(
+                [f"yakt bench: {flag} is for an existing cluster; add --server" for flag in options.given]
+            )
+        forget_credentials()
         return
+
     try:
-        login = ask_login(arguments.user)
+        options.use_tls_in_process()
+        login = options.ask_login()
     except ValueError as exc:
         raise ConfigError([f"yakt bench: {exc}"]) from None
     if login is not None:

@@ -11,6 +11,7 @@ from yakt.client.login import choose_login
 from yakt.client.requests import LOGIN_S
 from yakt.client.tls import find_tls
 from yakt.errors import YaktError
+from yakt.line.program_options import CONNECTION_OPTIONS
 from yakt.net.address import Address
 
 
@@ -20,7 +21,7 @@ class BenchError(YaktError):
 
 def connect(address: Address) -> BlockingConnection:
     """A connection that has logged in. Raises OSError, and BenchError if the user or the password is wrong."""
-    tls = _context(*(os.environ.get(name, "") for name in ("YAKT_CA", "YAKT_CERT", "YAKT_KEY")))
+    tls = _context(tuple(os.environ.get(option.variable) for option in CONNECTION_OPTIONS.values()))
     login = choose_login(None, None)
     connection = BlockingConnection(address, tls=tls)
     try:
@@ -45,6 +46,6 @@ def exchange(connection: BlockingConnection, lines: list[str], timeout_s: float)
 
 
 @lru_cache(1)
-def _context(ca: str, cert: str, key: str) -> ssl.SSLContext | None:
-    """One TLS context for all connections, because creating it takes longer than a handshake."""
-    return find_tls(ca, cert, key)
+def _context(_environment: tuple[str | None, ...]) -> ssl.SSLContext | None:
+    """One TLS context while the environment stays the same, because creating it takes longer than a handshake."""
+    return find_tls()

@@ -7,12 +7,9 @@ import signal
 import sys
 from pathlib import Path
 
-from yakt.client.connection_options import add_connection_options
+from yakt.client.connection_options import ConnectionOptions, add_connection_options
 from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
-from yakt.client.login import ask_login
 from yakt.client.output import complain
-from yakt.client.servers import find_servers
-from yakt.client.tls import use_tls_options
 from yakt.errors import NotReachedError, RefusedError
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path, is_stream, output_path
@@ -81,9 +78,11 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _save(arguments: argparse.Namespace) -> int:
+    options = ConnectionOptions.from_arguments(vars(arguments))
     try:
-        use_tls_options(arguments)
-        servers, login = find_servers(arguments.server), ask_login(arguments.user)
+        options.use_tls_in_process()
+        servers = options.find_servers()
+        login = options.ask_login()
     except ValueError as exc:
         complain(f"yakt snapshot: {exc}")
         return USAGE

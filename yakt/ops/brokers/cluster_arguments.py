@@ -7,11 +7,10 @@ from pathlib import Path
 from typing import Any
 
 from yakt.client.blocking_client import BlockingClient
-from yakt.client.connection_options import add_connection_options
+from yakt.client.connection_options import ConnectionOptions, add_connection_options
 from yakt.client.exit_status import USAGE
-from yakt.client.login import ask_login
 from yakt.client.replies import ReplyRow
-from yakt.client.servers import find_servers, parse_addresses
+from yakt.client.servers import parse_addresses
 from yakt.config.arguments import parsed_by
 from yakt.errors import NotReachedError, YaktError
 from yakt.kafka.client import ClientSettings
@@ -77,16 +76,9 @@ async def open_links(arguments: argparse.Namespace, client_id: str) -> AsyncIter
 @contextmanager
 def open_node(arguments: argparse.Namespace) -> Iterator[BlockingClient]:
     """A client of `--server`. Raises UsageError, and Unreachable if a request within the block reaches no node."""
+    options = ConnectionOptions.from_arguments(vars(arguments))
     try:
-        user, password = ask_login(arguments.user) or (None, None)
-        client = BlockingClient(
-            find_servers(arguments.server),
-            ca=arguments.ca,
-            cert=arguments.cert,
-            key=arguments.key,
-            user=user,
-            password=password,
-        )
+        client = options.create_client(options.ask_login())
     except ValueError as exc:
         raise UsageError(str(exc)) from None
     with client:

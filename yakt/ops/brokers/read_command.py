@@ -10,13 +10,13 @@ import trio
 from yakt.client.broker_reads import Read
 from yakt.client.command_help import print_help
 from yakt.client.command_words import TypedCommand, read_command, split_options
-from yakt.client.connection_options import CONNECTION_OPTIONS
 from yakt.client.exit_status import NOT_REACHED, USAGE
 from yakt.client.output import complain
 from yakt.client.printing import Printer, print_replies
 from yakt.client.servers import parse_addresses
 from yakt.errors import RefusedError
 from yakt.line.grammar import parse
+from yakt.line.program_options import CONNECTION_OPTIONS
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.printable import printable

@@ -10,10 +10,10 @@ from typing import TypeVar
 
 import trio
 
-from yakt.client.connection_options import FORMAT_OPTIONS
 from yakt.client.output import Output, Progress, as_shown, complain
 from yakt.client.printing import wants_raw_lines
 from yakt.errors import YaktError
+from yakt.line.program_options import FORMAT_OPTIONS
 from yakt.line.replies import ReplyFormat, format_end, format_row
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable

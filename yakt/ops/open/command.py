@@ -7,7 +7,6 @@ permission to read the files.
 
 import argparse
 import gc
-import os
 import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
@@ -21,11 +20,12 @@ import trio
 
 from yakt.client import one_shot
 from yakt.client.argument_parser import CheckingParser
-from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
+from yakt.client.connection_options import forget_credentials
 from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import complain
 from yakt.config.arguments import parsed_by
 from yakt.errors import YaktError
+from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.logfiles.findings import doubts_about
 from yakt.logfiles.state import StateOfFiles, open_state
 from yakt.logfiles.streams import input_path
@@ -39,8 +39,6 @@ from yakt.server.http_packages import install_command
 from yakt.server.log_lines import LogLines
 from yakt.server.signals import handle_signals
 
-CLUSTER_VARIABLES = ("YAKT_USER", "YAKT_CA", "YAKT_CERT", "YAKT_KEY")
-"""These environment variables configure the login to a running cluster, and do not apply to files."""
 _ADDRESS = parsed_by(Address.parse)
 
 
@@ -101,8 +99,7 @@ def run(arguments: argparse.Namespace) -> int:
         opened = _load(arguments.path, closing)
         for finding in (*opened.findings, *doubts_about(opened.image)):
             complain(f"yakt: warning: {printable(finding.text)}")
-        for name in CLUSTER_VARIABLES:
-            os.environ.pop(name, None)
+        forget_credentials()
         with _serving_in_thread(opened, arguments.path) as address:
             return ask(str(address))
 
@@ -129,7 +126,7 @@ def _client(words: Sequence[str], arguments: argparse.Namespace) -> Callable[[st
     if [word.lower() for word in words[:2]] == ["snapshot", "save"]:
         from yakt.ops.backup import command as backup
 
-        parser = argparse.ArgumentParser(prog="yakt open PATH snapshot")
+        parser = CheckingParser(prog="yakt open PATH snapshot")
         backup.add_arguments(parser)
         saving = parser.parse_args(["save", *words[2:], *options])
         return lambda server: backup.run(argparse.Namespace(**{**vars(saving), "server": server}))
