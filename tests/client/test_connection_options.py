@@ -39,13 +39,23 @@ def test_completion_offers_a_new_option_and_continues_after_it():
 
 @pytest.mark.usefixtures("new_option")
 @pytest.mark.parametrize("command", COMMANDS)
-@pytest.mark.parametrize("flag", ["--password ", "--password=", "--pass ", "--passw="])
+@pytest.mark.parametrize("flag", ["--password ", "--password=", "--pass ", "--pas "])
 def test_a_password_is_not_taken_as_the_value_of_a_longer_flag(command, flag, capsys):
     with pytest.raises(SystemExit, match="2"):
         parse(f"{command} {flag}hunter2")
     error = capsys.readouterr().err
     assert "hunter2" not in error
-    assert ("set YAKT_PASSWORD" in error) == flag.startswith("--password")
+    assert ("set YAKT_PASSWORD" in error) == flag.startswith("--pass")
+
+
+@pytest.mark.parametrize("command", ["bench", "snapshot"])
+def test_an_unknown_verb_is_named_unless_it_may_be_a_password(command, capsys):
+    for words in ("-p hunter2", "--pw hunter2", "--user bob hunter2", "mistyped"):
+        with pytest.raises(SystemExit, match="2"):
+            parse(f"{command} {words}")
+    errors = capsys.readouterr().err
+    assert "hunter2" not in errors
+    assert "mistyped" in errors
 
 
 def test_other_flags_can_still_be_abbreviated():
@@ -54,7 +64,7 @@ def test_other_flags_can_still_be_abbreviated():
 
 def test_saving_a_snapshot_of_files_repeats_no_password(tmp_path, capsys):
     with pytest.raises(SystemExit, match="2"):
-        main(["open", str(tmp_path), "snapshot", "save", "backup", "--pass", "hunter2"])
+        main(["open", str(tmp_path), "snapshot", "save", "backup", "-p", "hunter2"])
     assert "hunter2" not in capsys.readouterr().err
 
 

@@ -30,6 +30,7 @@ _IS_HARMLESS: Mapping[str, Callable[[argparse.Namespace], bool]] = {
     "yakt recover": lambda given: not given.yes,
     "yakt swarm": lambda given: not (given.words and given.words[0].isdigit()),  # only a new swarm uses --server
 }
+_SECRET_FLAG = rf"--(?:[a-z.-]*{SECRET_WORD}|passw?o?r?|pw)(?==|$)"
 
 
 class CheckingParser(argparse.ArgumentParser):
@@ -40,7 +41,7 @@ class CheckingParser(argparse.ArgumentParser):
         given = sys.argv[1:] if args is None else args
         for word in given:
             # After an unknown flag, argparse would take the password as a verb or a file, and complain about that.
-            flag = re.match(rf"--[a-z.-]*{SECRET_WORD}(?==|$)", word)
+            flag = re.match(_SECRET_FLAG, word)
             if flag and flag[0] not in self._option_string_actions:
                 self.error(f"there is no option {flag[0]}: set YAKT_PASSWORD for nodes, or --command-config for Kafka")
 
@@ -51,6 +52,7 @@ class CheckingParser(argparse.ArgumentParser):
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """See argparse, which also calls this for `parse_args` and for each verb. Adds the names `empty_arguments`."""
+        self._words: Sequence[str] = sys.argv[1:] if args is None else args
         self._given: dict[str, list[str]] = {}
         parsed, rest = super().parse_known_args(args, namespace)
         parsed.empty_arguments = [name for name, texts in self._given.items() if "" in texts]
@@ -62,10 +64,15 @@ class CheckingParser(argparse.ArgumentParser):
         return parsed, rest
 
     def _get_option_tuples(self, option_string: str) -> Any:
-        # A flag that mentions a secret cannot be abbreviated. Otherwise `--pass SECRET` could stand for a flag that
+        # A flag that mentions a secret cannot be abbreviated. Otherwise `--pas SECRET` could stand for a flag that
         # takes the name of a password's file, and the error about that file would repeat the secret.
         matches = super()._get_option_tuples(option_string)
         return [match for match in matches if not re.search(SECRET_WORD, match[1])]
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        # After an unknown flag, as in `-p SECRET`, argparse takes the secret as a verb, and repeats it as invalid.
+        is_unknown_verb = not action.option_strings and action.choices is not None and value not in action.choices
+        super()._check_value(action, shown_arguments([str(value)], self._words) if is_unknown_verb else value)
 
     def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
         # No public hook sees the text of every argument: an action gets Path("."), and cannot tell that it was "".

@@ -11,7 +11,7 @@ _FLAG = r"--[a-z][a-z.-]*(?==|$)|-[A-Za-z]"
 def shown_arguments(unknown: Sequence[str], given: Sequence[str]) -> str:
     """The arguments that a subcommand does not know. If the `given` ones suggest a login, only flags are named."""
     text = " ".join(given)
-    suggests_login = re.search(rf"(?:^| )(?:--user|--?[a-z.-]*(?:{SECRET_WORD}|pass|pw|token)|-[puaw])", text)
+    suggests_login = re.search(rf"(?:^| )(?:--user|--?[a-z.-]*(?:{SECRET_WORD}|pas|pw|token)|-[puaw])", text)
     if not suggests_login and without_secrets(text) == text:
         return " ".join(unknown)
     return " ".join(flag[0] if (flag := re.match(_FLAG, word)) else REDACTED for word in unknown)
