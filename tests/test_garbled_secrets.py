@@ -19,10 +19,10 @@ import pytest
 
 from tests.http.nodes import open_nodes
 from yakt import cli
-from yakt.client.shell import prompt
-from yakt.client.translation import translate_line
+from yakt.console.translation import translate_line
 from yakt.errors import YaktError
 from yakt.ops.command_config.client_settings import load_client_settings
+from yakt.shell import prompt
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 

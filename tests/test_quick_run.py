@@ -8,8 +8,6 @@ import pytest
 from tests.selection import QUICK, is_left_out_whole, is_quick
 
 ROOT = Path(__file__).parent.parent
-WITHOUT_CODE = {"shell"}
-"""This package only names the entry point of `yakt.client.shell`."""
 
 needs_all_tests = pytest.mark.skipif(
     "config.args_source == config.ArgsSource.ARGS or config.option.keyword or config.option.lf"
@@ -38,7 +36,7 @@ def test_each_package_has_quick_tests(quick_tests):
     files = [file for parent in ("", "ops", "lab") for file in (ROOT / "yakt" / parent).glob("*/__init__.py")]
     packages = {str(file.parent.relative_to(ROOT / "yakt")) for file in files}
     assert {"raft", "ops/backup", "lab/sim"} < packages
-    assert [package for package in packages - WITHOUT_CODE if not is_tested(package)] == []
+    assert [package for package in packages if not is_tested(package)] == []
 
 
 @needs_all_tests

@@ -30,7 +30,7 @@ TESTS = (
     "tests/kafka/fake/test_scenarios.py::test_the_life_cycle_of_a_broker",
     "tests/client/test_blocking_client.py",
     "tests/client/test_trio_client.py",
-    "tests/client/shell/test_shell.py",
+    "tests/shell/test_shell.py",
     "tests/config/test_file.py",
 )
 SENSITIVE_TO_PYTHON = (

@@ -11,7 +11,7 @@ import trio
 
 from tests.support.cluster import HANGS_S, leader_of, real_cluster
 from yakt.client import BlockingClient
-from yakt.client.exit_status import DONE, TROUBLE
+from yakt.console.exit_status import DONE, TROUBLE
 from yakt.lab.dev.own_command import yakt_command
 
 BROKERS = 30

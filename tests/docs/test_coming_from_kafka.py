@@ -8,7 +8,7 @@ import pytest
 from tests.http.nodes import open_nodes
 from tests.support.cluster import ok, real_cluster
 from yakt import cli
-from yakt.client.translation import translate_line
+from yakt.console.translation import translate_line
 from yakt.line.grammar import usage_fault
 
 PAGE = (Path(__file__).parents[2] / "docs" / "coming-from-kafka.md").read_text(encoding="utf-8")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from yakt import cli
-from yakt.client.translation import translate_line
+from yakt.console.translation import translate_line
 from yakt.line.grammar import usage_fault
 from yakt.metadata.reasons import ReasonCode
 

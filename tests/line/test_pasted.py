@@ -5,7 +5,7 @@ import time
 import pytest
 
 from tests.controller.cluster import Cluster
-from yakt.client.shell import tables
+from yakt.console import tables
 from yakt.errors import RefusedError
 from yakt.ids import format_uuid
 from yakt.line import grammar

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from tests.controller.disks import ALLOW_UNCLEAN, Brokers
 from tests.ops.brokers.descriptions import described
-from yakt.client.output import wrap_line
+from yakt.console.output import wrap_line
 from yakt.metadata.directories import LOST
 from yakt.metadata.entities import TopicPartition
 from yakt.metadata.queries import Explain

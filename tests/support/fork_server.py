@@ -16,7 +16,7 @@ from importlib import import_module
 
 import trio
 
-from yakt.client.startup import long_lived_objects
+from yakt.console.startup import long_lived_objects
 from yakt.lab.dev.die_with_parent import set_death_signal
 
 MODULES = ("cli", "server.serve", "server.kafka_listener", "ops.backup.command", "ops.backup.recover")

@@ -8,10 +8,10 @@ import argparse
 from collections.abc import Iterator, Sequence
 
 from yakt.cli import SUBCOMMANDS, is_for_server, load_subcommand, subcommand_first
-from yakt.client.command_words import split_options
-from yakt.client.completion import NAMES_TIMEOUT_S, complete_line
-from yakt.client.connection_options import ConnectionOptions
-from yakt.client.exit_status import DONE
+from yakt.console.command_words import split_options
+from yakt.console.completion import NAMES_TIMEOUT_S, complete_line
+from yakt.console.connection_options import ConnectionOptions
+from yakt.console.exit_status import DONE
 from yakt.errors import YaktError
 from yakt.line.completion import Suggestion
 from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS, OptionError

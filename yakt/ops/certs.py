@@ -18,8 +18,8 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from yakt.client.output import advise
 from yakt.config.arguments import directory_path
+from yakt.console.output import advise
 from yakt.errors import ConfigError
 from yakt.ids import CLUSTER_ID_PATTERN, CLUSTER_ID_WORDS
 from yakt.net.address import Address

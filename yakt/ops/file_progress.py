@@ -4,7 +4,7 @@ import time
 from math import inf
 from typing import Self
 
-from yakt.client.output import Progress
+from yakt.console.output import Progress
 
 PROGRESS_S = 0.3
 """Seconds before the progress is first shown, and between its updates."""

@@ -1,5 +1,5 @@
-"""The entry point of `yakt-shell` and `python -m yakt.shell`. The shell itself is in `yakt.client.shell`."""
+"""The interactive shell for the line protocol: `yakt-shell` and `python -m yakt.shell`."""
 
-from yakt.client.shell.command import main
+from yakt.shell.command import main
 
 __all__ = ["main"]

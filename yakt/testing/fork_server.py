@@ -22,7 +22,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NoReturn
 
-from yakt.client.startup import long_lived_objects
+from yakt.console.startup import long_lived_objects
 from yakt.testing.process_identity import ProcessIdentity
 
 with long_lived_objects():

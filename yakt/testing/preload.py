@@ -21,9 +21,9 @@ from yakt.peer import codec as peer_codec
 
 _MODULES = (
     "yakt.cli",
-    "yakt.client.argument_parser",
-    "yakt.client.command_words",
-    "yakt.client.printing",
+    "yakt.console.argument_parser",
+    "yakt.console.command_words",
+    "yakt.console.printing",
     "encodings.ascii",
     "encodings.idna",
 )

@@ -18,10 +18,10 @@ from tests.bench.degraded.network import BRIDGE_HOST, open_machine
 from tests.bench.distance.links import Link, open_sites
 from tests.support.polling import eventually
 from yakt.client import BlockingClient, open_client
-from yakt.client.shell.prompt import NameLookup
 from yakt.errors import YaktError
 from yakt.lab.dev.own_command import yakt_command
 from yakt.net.address import Address
+from yakt.shell.prompt import NameLookup
 
 NODES = (1, 2, 3)
 PASSWORD = "a-password-for-the-tour"

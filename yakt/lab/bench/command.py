@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from yakt.client.connection_options import ConnectionOptions, add_connection_option, forget_credentials
-from yakt.client.exit_status import TROUBLE
+from yakt.console.connection_options import ConnectionOptions, add_connection_option, forget_credentials
+from yakt.console.exit_status import TROUBLE
 from yakt.errors import ConfigError
 from yakt.lab.bench import image, loop
 from yakt.lab.bench.cluster import own_cluster, sync_ms

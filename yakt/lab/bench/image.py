@@ -17,7 +17,7 @@ from statistics import mean
 
 import attrs
 
-from yakt.client.exit_status import TROUBLE
+from yakt.console.exit_status import TROUBLE
 from yakt.errors import ConfigError
 from yakt.image import snapshot
 from yakt.image.image import MetadataImage

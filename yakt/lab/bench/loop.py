@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 import attrs
 import msgspec
 
-from yakt.client.exit_status import TROUBLE
+from yakt.console.exit_status import TROUBLE
 from yakt.lab.bench.in_process import NODES, InProcessCluster
 from yakt.lab.bench.load import Shape
 from yakt.lab.bench.workloads import Ask, Brokers, ConfigSet, Heartbeat, PartitionIsr, TopicCreate, Workload

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import trio
 
-from yakt.client.output import OUTPUT_ERRORS
 from yakt.client.tls import choose_for_process
 from yakt.config.file import read_policies
 from yakt.config.settings import Config
+from yakt.console.output import OUTPUT_ERRORS
 from yakt.errors import ConfigError
 from yakt.lab.broker.access import Access
 from yakt.lab.broker.authorizer import rules_of, with_authorizer

@@ -17,7 +17,7 @@ from importlib import import_module
 
 import trio
 
-from yakt.client.startup import long_lived_objects
+from yakt.console.startup import long_lived_objects
 from yakt.lab.dev.die_with_parent import set_death_signal
 from yakt.terminal import ENDING_SIGNALS
 

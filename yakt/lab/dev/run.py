@@ -8,12 +8,12 @@ import attrs
 import trio
 
 from yakt.client.lines import end_word
-from yakt.client.output import printable_line
 from yakt.client.replies import Reply
 from yakt.client.tls import find_tls
-from yakt.client.translation import translate_line
 from yakt.client.trio_client import open_client
 from yakt.client.trio_connection import TrioConnection
+from yakt.console.output import printable_line
+from yakt.console.translation import translate_line
 from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.lab.broker.orders import describe_orders

@@ -5,10 +5,10 @@ from collections.abc import Sequence
 import attrs
 import trio
 
-from yakt.client.output import printable_line
 from yakt.client.replies import parse_line
 from yakt.client.tls import find_tls
 from yakt.client.trio_connection import TrioConnection
+from yakt.console.output import printable_line
 from yakt.errors import RemoteProtocolError, YaktError
 from yakt.lab.dev.cluster import Cluster, NodeProcess
 from yakt.lab.dev.processes import Report

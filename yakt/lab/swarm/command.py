@@ -6,9 +6,9 @@ import secrets
 import sys
 from collections.abc import Sequence
 
-from yakt.client.connection_options import add_connection_option
-from yakt.client.exit_status import NOT_REACHED, REFUSED, USAGE
 from yakt.client.servers import find_servers
+from yakt.console.connection_options import add_connection_option
+from yakt.console.exit_status import NOT_REACHED, REFUSED, USAGE
 from yakt.errors import ConfigError, NotReachedError, RefusedError
 from yakt.lab.sessions.orders import ACTIONS, HELP, QUESTIONS
 from yakt.lab.sessions.settings import SwarmSettings

@@ -9,9 +9,9 @@ from contextlib import aclosing
 
 import trio
 
-from yakt.client.output import Output
 from yakt.client.replies import Event
 from yakt.client.trio_client import open_client
+from yakt.console.output import Output
 from yakt.errors import ConfigError, RefusedError
 from yakt.ids import Instant
 from yakt.lab.sessions.cluster_connection import ClusterConnection

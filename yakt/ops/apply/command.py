@@ -10,10 +10,10 @@ from pathlib import Path
 
 import attrs
 
-from yakt.client import one_shot
-from yakt.client.exit_status import DONE, REFUSED, TROUBLE
-from yakt.client.output import complain
 from yakt.config.arguments import directory_path, parsed_by
+from yakt.console import one_shot
+from yakt.console.exit_status import DONE, REFUSED, TROUBLE
+from yakt.console.output import complain
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.net import open_files

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from functools import partial
 from typing import TypeVar
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 from yakt.install.__main__ import WARNING
 from yakt.metadata.printable import printable
 from yakt.ops.apply import releases, script_input

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
-from yakt.client.output import Output, complain
+from yakt.console.output import Output, complain
 from yakt.metadata.printable import printable
 from yakt.ops.apply.goal import Server
 from yakt.ops.apply.ports import NotYetError, StoppedError

@@ -9,7 +9,7 @@ from tempfile import NamedTemporaryFile
 
 import trio
 
-from yakt.client.exit_status import DONE
+from yakt.console.exit_status import DONE
 from yakt.errors import YaktError
 from yakt.metadata import recommended
 from yakt.net.address import Address

@@ -4,7 +4,7 @@ risk.
 
 from datetime import UTC, datetime
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 from yakt.errors import RefusedError
 from yakt.ids import OffsetAndEpoch
 from yakt.ops.backup.restore_report import REUSE

@@ -7,9 +7,9 @@ import signal
 import sys
 from pathlib import Path
 
-from yakt.client.connection_options import ConnectionOptions, add_connection_options
-from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
-from yakt.client.output import complain
+from yakt.console.connection_options import ConnectionOptions, add_connection_options
+from yakt.console.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
+from yakt.console.output import complain
 from yakt.errors import NotReachedError, RefusedError
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path, is_stream, output_path

@@ -11,7 +11,7 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 
 
 @contextlib.contextmanager

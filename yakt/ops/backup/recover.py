@@ -13,10 +13,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from yakt.client.exit_status import DONE, REFUSED
-from yakt.client.output import advise, complain
 from yakt.config.file import load_config
 from yakt.config.settings import Config
+from yakt.console.exit_status import DONE, REFUSED
+from yakt.console.output import advise, complain
 from yakt.controller.voters import check_brokers
 from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid

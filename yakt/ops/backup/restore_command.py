@@ -9,10 +9,10 @@ from pathlib import Path
 import attrs
 
 from yakt.batch import Endpoint, Voter
-from yakt.client.exit_status import DONE
-from yakt.client.output import advise, complain
 from yakt.config.file import load_config
 from yakt.config.settings import Config
+from yakt.console.exit_status import DONE
+from yakt.console.output import advise, complain
 from yakt.controller.voters import check_brokers
 from yakt.errors import ConfigError, RefusedError
 from yakt.ids import NodeId, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid

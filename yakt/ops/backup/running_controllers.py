@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 import attrs
 import trio
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, NodeId, OffsetAndEpoch
 from yakt.kafka.client import ClientSettings, Connection, KafkaError, KafkaRefusalError, UnreachedError, connect

@@ -18,9 +18,9 @@ import attrs
 
 from yakt.client.blocking_client import ReplyConnection
 from yakt.client.login import choose_login
-from yakt.client.output import complain
 from yakt.client.tls import find_tls
 from yakt.config.settings import Config, TlsConfig
+from yakt.console.output import complain
 from yakt.errors import CodecError, RefusedError, RemoteProtocolError, YaktError
 from yakt.ids import ZERO_UUID, NodeId, Uuid
 from yakt.net.address import Address

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 from yakt.client.login import Login
-from yakt.client.output import Progress
+from yakt.console.output import Progress
 from yakt.errors import RefusedError, YaktError
 from yakt.ids import OffsetAndEpoch
 from yakt.logfiles.files import OpenFile

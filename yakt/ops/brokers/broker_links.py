@@ -7,7 +7,7 @@ from typing import Any
 import attrs
 import trio
 
-from yakt.client.exit_status import NOT_REACHED, UNKNOWN
+from yakt.console.exit_status import NOT_REACHED, UNKNOWN
 from yakt.errors import YaktError
 from yakt.kafka import apis
 from yakt.kafka.apis import Api

@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 
 from yakt.client.blocking_client import BlockingClient
-from yakt.client.connection_options import ConnectionOptions, add_connection_options
-from yakt.client.exit_status import USAGE
 from yakt.client.replies import ReplyRow
 from yakt.client.servers import parse_addresses
 from yakt.config.arguments import parsed_by
+from yakt.console.connection_options import ConnectionOptions, add_connection_options
+from yakt.console.exit_status import USAGE
 from yakt.errors import NotReachedError, YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.metadata.properties import ROWS_MAX

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import trio
 
-from yakt.client.broker_reads import Read
-from yakt.client.command_help import print_help
-from yakt.client.command_words import TypedCommand, read_command, split_options
-from yakt.client.exit_status import NOT_REACHED, USAGE
-from yakt.client.output import complain
-from yakt.client.printing import Printer, print_replies
 from yakt.client.servers import parse_addresses
+from yakt.console.broker_reads import Read
+from yakt.console.command_help import print_help
+from yakt.console.command_words import TypedCommand, read_command, split_options
+from yakt.console.exit_status import NOT_REACHED, USAGE
+from yakt.console.output import complain
+from yakt.console.printing import Printer, print_replies
 from yakt.errors import RefusedError
 from yakt.line.grammar import parse
 from yakt.line.program_options import CONNECTION_OPTIONS

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from yakt.client.broker_reads import Read, brokers_can_answer
+from yakt.console.broker_reads import Read, brokers_can_answer
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.image.access import UNRESTRICTED

@@ -10,8 +10,8 @@ from typing import TypeVar
 
 import trio
 
-from yakt.client.output import Output, Progress, as_shown, complain
-from yakt.client.printing import wants_raw_lines
+from yakt.console.output import Output, Progress, as_shown, complain
+from yakt.console.printing import wants_raw_lines
 from yakt.errors import YaktError
 from yakt.line.program_options import FORMAT_OPTIONS
 from yakt.line.replies import ReplyFormat, format_end, format_row

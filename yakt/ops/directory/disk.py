@@ -11,7 +11,7 @@ from typing import TypeVar
 
 import msgspec
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 from yakt.ops.directory.layout import refusal
 from yakt.ops.directory.paths import (
     ADMIN_DIRECTORY,

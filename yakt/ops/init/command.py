@@ -7,10 +7,10 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from yakt.client.exit_status import DONE
-from yakt.client.invocation import find_program
 from yakt.config.arguments import directory_path
 from yakt.config.example import new_cluster_id
+from yakt.console.exit_status import DONE
+from yakt.console.invocation import find_program
 from yakt.metadata.kafka_releases import NEWEST_RELEASE
 from yakt.ops.certs import AUTHORITY_DAYS, DAYS
 from yakt.ops.directory import disk, logins, templates

@@ -5,8 +5,8 @@ import shlex
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
-from yakt.client.invocation import find_program
-from yakt.client.output import complain
+from yakt.console.invocation import find_program
+from yakt.console.output import complain
 from yakt.metadata.printable import printable
 from yakt.ops.directory import broker_moves, disk, ledger
 from yakt.ops.directory.layout import Layout, refusal

@@ -7,9 +7,9 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from yakt.client.output import advise
 from yakt.config import example
 from yakt.config.cluster_id import format_cluster_id
+from yakt.console.output import advise
 from yakt.errors import ConfigError
 from yakt.metadata.printable import printable
 from yakt.ops.migration import combined, delegation_tokens, steps

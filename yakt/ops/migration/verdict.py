@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 from yakt.errors import ConfigError
 from yakt.metadata.printable import printable
 from yakt.ops.migration.checks import check_migration

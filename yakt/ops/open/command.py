@@ -18,12 +18,12 @@ from pathlib import Path
 import msgspec
 import trio
 
-from yakt.client import one_shot
-from yakt.client.argument_parser import CheckingParser
-from yakt.client.connection_options import forget_credentials
-from yakt.client.exit_status import DONE, USAGE
-from yakt.client.output import complain
 from yakt.config.arguments import parsed_by
+from yakt.console import one_shot
+from yakt.console.argument_parser import CheckingParser
+from yakt.console.connection_options import forget_credentials
+from yakt.console.exit_status import DONE, USAGE
+from yakt.console.output import complain
 from yakt.errors import YaktError
 from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.logfiles.findings import doubts_about
@@ -120,7 +120,7 @@ def _client(words: Sequence[str], arguments: argparse.Namespace) -> Callable[[st
     """A function that sends these words, or the shell's input, to a node's address, and returns the exit status."""
     options = [flag for flag in FORMAT_OPTIONS if getattr(arguments, flag.removeprefix("--"))]
     if not words:
-        from yakt.client.shell import command as shell
+        from yakt.shell import command as shell
 
         return lambda server: shell.main(["--server", server, *options])
     if [word.lower() for word in words[:2]] == ["snapshot", "save"]:

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from yakt.client.exit_status import DONE, TROUBLE
-from yakt.client.output import complain
 from yakt.config.arguments import parsed_by
+from yakt.console.exit_status import DONE, TROUBLE
+from yakt.console.output import complain
 from yakt.metadata.answers import Pairs, Row
 from yakt.ops.brokers.broker_links import ContactLost, Unreachable
 from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments

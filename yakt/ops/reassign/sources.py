@@ -17,7 +17,7 @@ from typing import Any, cast
 import trio
 
 from yakt.client.blocking_client import BlockingClient
-from yakt.client.output import complain
+from yakt.console.output import complain
 from yakt.errors import YaktError
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import trio
 
-from yakt.client.exit_status import DONE, REFUSED, TROUBLE, UNKNOWN
-from yakt.client.output import complain
 from yakt.config.arguments import parsed_by
+from yakt.console.exit_status import DONE, REFUSED, TROUBLE, UNKNOWN
+from yakt.console.output import complain
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.metadata.units import parse_duration_ms

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import trio
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 from yakt.metadata.answers import Pairs, Row
 from yakt.metadata.printable import printable
 from yakt.ops.brokers.terminal import Terminal

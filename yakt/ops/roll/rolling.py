@@ -23,7 +23,7 @@ from typing import Literal, NoReturn, TypeVar
 import attrs
 import trio
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 from yakt.errors import RefusedError, YaktError
 from yakt.kafka.client import KafkaError
 from yakt.metadata.printable import printable

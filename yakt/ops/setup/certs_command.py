@@ -6,9 +6,9 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from yakt.client.exit_status import DONE
-from yakt.client.output import advise
 from yakt.config.file import read_text
+from yakt.console.exit_status import DONE
+from yakt.console.output import advise
 from yakt.errors import ConfigError
 from yakt.net.pem_files import certificates_in
 from yakt.ops import certs

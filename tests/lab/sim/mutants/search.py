@@ -38,7 +38,7 @@ def draw_shaped(seed, draw, shape):
 def search(*, sources, edited, seeds, mode, draw, shape, checks, enough):
     sys.path.insert(0, sources)
     edit_on_import(edited)
-    from yakt.client.startup import long_lived_objects
+    from yakt.console.startup import long_lived_objects
 
     with long_lived_objects():
         from yakt.lab.sim.seed import simulate

@@ -8,7 +8,7 @@ import getpass
 import sys
 from collections.abc import Callable
 
-from yakt.client.output import complain
+from yakt.console.output import complain
 
 _ATTEMPTS = 3
 

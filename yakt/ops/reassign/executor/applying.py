@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 
 import trio
 
-from yakt.client.exit_status import DONE, TROUBLE
+from yakt.console.exit_status import DONE, TROUBLE
 from yakt.errors import RefusedError, YaktError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.answers import Pairs

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import trio
 
-from yakt.client.exit_status import DONE, TROUBLE
+from yakt.console.exit_status import DONE, TROUBLE
 from yakt.kafka.error_codes import ErrorCode
 from yakt.ops.brokers.admin import Admin, Failure, PartitionName
 from yakt.ops.reassign.executor.cancellation import Undoing, undoing, vital_brokers

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import trio
 
-from yakt.client.exit_status import DONE, REFUSED, TROUBLE
-from yakt.client.output import complain
+from yakt.console.exit_status import DONE, REFUSED, TROUBLE
+from yakt.console.output import complain
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.ops.brokers.admin import Admin, ContactLost, Unreachable
