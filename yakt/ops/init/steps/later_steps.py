@@ -123,7 +123,7 @@ class Rollout:
             yield Step(f"{self.guide.directory / STEPS} now has the steps for Prometheus and the live page.")
         has_new_unit = any(self.change.has_changed(Path(node.host, UNIT_FILE)) for node in self.change.before.nodes)
         if has_new_unit and not self.is_applied:
-            yield Step(f"Running nodes get the new {UNIT_FILE} in their rolling upgrade (docs/operations.md).")
+            yield Step(f"Running nodes get the new {UNIT_FILE} in their rolling upgrade (docs/upgrade.md).")
 
     def _hand_edits(self) -> Iterator[Step]:
         if self.change.hand_edits:
