@@ -5,13 +5,13 @@ from pathlib import Path
 
 import attrs
 
+from yakt.batch import RecordBatch
 from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.stretches import Break, scan
 from yakt.metadata.codec import decode_batch
 from yakt.metadata.demotion import DEMOTED, Sign
 from yakt.metadata.records import ConfigRecord, NoOpRecord
 from yakt.metadata.tags import state_tag_of
-from yakt.wire.no_ops import single_batches
 
 ALL_SIGNS = tuple(sign.value for sign in Sign)
 
@@ -29,7 +29,7 @@ def read_suspicions(data: Path) -> Suspicions:
     with ExitStack() as closing:
         segments = hold_files(data, closing).segments
         assert segments[0][0] == 0, f"the start of the log in {data} has been deleted"
-        batches = (batch for one in scan(segments) if not isinstance(one, Break) for batch in single_batches(one[-1]))
+        batches = (one[-1] for one in scan(segments) if not isinstance(one, Break) and isinstance(one[-1], RecordBatch))
         records = (record for batch in batches if not batch.control for record in decode_batch(batch.body))
         for record in records:
             if isinstance(record, NoOpRecord) and (tag := state_tag_of(record)):
