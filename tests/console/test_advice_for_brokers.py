@@ -3,12 +3,12 @@
 import re
 import socket
 import threading
-from functools import partial
+from functools import partialmethod
 
 import pytest
 
 from yakt import cli
-from yakt.client.blocking_client import BlockingClient
+from yakt.console.connection_options import ConnectionOptions
 from yakt.testing import KafkaCluster
 
 OPTION = "--bootstrap-server"
@@ -30,7 +30,9 @@ def closed_port(monkeypatch):
 @pytest.fixture
 def error_of(capsys, monkeypatch):
     monkeypatch.setattr("yakt.console.one_shot.PATIENCE_S", 0)
-    monkeypatch.setattr("yakt.ops.brokers.cluster_arguments.BlockingClient", partial(BlockingClient, timeout=0.05))
+    monkeypatch.setattr(
+        ConnectionOptions, "create_client", partialmethod(ConnectionOptions.create_client, timeout_s=0.05)
+    )
 
     def run(command, status=3):
         assert cli.main(command.split()) == status

@@ -2,6 +2,7 @@
 
 import pytest
 
+from yakt import cli
 from yakt.cli import SUBCOMMANDS, load_subcommand, main
 from yakt.cli.completion import complete_arguments
 from yakt.client.login import Login
@@ -98,3 +99,9 @@ def test_forgotten_credentials_leave_no_login_and_no_tls(monkeypatch):
 def test_a_benchmark_takes_credentials_only_with_a_server(flag, capsys):
     assert main(["bench", flag, "value"]) == 1
     assert f"{flag} is for an existing cluster; add --server" in capsys.readouterr().err
+
+
+def test_a_mistyped_verb_before_a_login_is_still_shown(capsys):
+    with pytest.raises(SystemExit):
+        cli.main(["snapshot", "sav", "x", "--user", "bob"])
+    assert "invalid choice: 'sav'" in capsys.readouterr().err

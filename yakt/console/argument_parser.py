@@ -8,6 +8,7 @@ import argparse
 import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from itertools import takewhile
 from typing import Any
 
 from yakt.client.secret_arguments import shown_arguments
@@ -72,7 +73,10 @@ class CheckingParser(argparse.ArgumentParser):
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         # After an unknown flag, as in `-p SECRET`, argparse takes the secret as a verb, and repeats it as invalid.
         is_unknown_verb = not action.option_strings and action.choices is not None and value not in action.choices
-        super()._check_value(action, shown_arguments([str(value)], self._words) if is_unknown_verb else value)
+        if is_unknown_verb:
+            words_before = takewhile(lambda word: word != value, self._words)
+            value = shown_arguments([str(value)], [*words_before, str(value)])
+        super()._check_value(action, value)
 
     def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
         # No public hook sees the text of every argument: an action gets Path("."), and cannot tell that it was "".

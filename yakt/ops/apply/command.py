@@ -78,7 +78,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=[],
         metavar="SETTING,…",
         help="install your edits of these settings, even if they look like slips that delete records or change access, "
-        "and go on if a broker starts with less of such a retention than the plan has announced",
+        "and go on if a broker starts with a shorter retention than the plan has announced",
     )
     parser.add_argument(
         "--timeout",
