@@ -34,8 +34,8 @@ def test_a_broker_that_is_stopped_in_time_keeps_the_records_and_the_history_has_
 
         blame, show, configs = manual.scripts("backups.md", "A topic was deleted by mistake")[0].splitlines()
         offset = re.search(r"offset=(\d+)", run(blame))[1]
-        assert "topic=orders partition=0 " in run(show.replace("OFFSET", offset))
-        assert "123456789" in run(configs.replace("OFFSET", offset))
+        assert "topic=orders partition=0 " in run(show.replace("1234", offset))
+        assert "123456789" in run(configs.replace("1234", offset))
 
         dumped = cluster.tools()("dump-log", "--print-data-log", "--files", str(*copy.glob("*.log")))
         saved = re.findall(r"payload: (\S+)", dumped)
