@@ -180,7 +180,8 @@ def login(brokers, tmp_path):
 
 def test_the_documented_permissions_suffice_for_whatif_and_check(run, login):
     run("whatif down brokers=[12]", *login("whatif"))
-    checked = [run("check --raw", *login(user), status=5) for user in ("whatif", "admin", "plan")]
+    statuses = {"whatif": 0, "admin": 0, "plan": 5}  # The cluster has no risk, but the last user cannot check all.
+    checked = [run("check --raw", *login(user), status=status) for user, status in statuses.items()]
     findings, all_findings, fewer = (re.findall(r"code=(\w+)", output) for output in checked)
     assert findings == all_findings != fewer
 

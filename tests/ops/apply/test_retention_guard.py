@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.ops.apply.model import DAY_MS, RETENTION, Copy, World, interrupt
-from tests.ops.apply.test_rollout import ROLL, done, unit
+from tests.ops.apply.modelled_runs import ROLL, done, unit
 from yakt.ops.apply.retention_guard import earlier_findings
 from yakt.ops.directory import ledger
 from yakt.ops.directory.paths import LEDGER

@@ -5,13 +5,13 @@ import pytest
 
 from tests.ops.apply import model
 from tests.ops.apply.model import Copy, World, interrupt
+from tests.ops.apply.modelled_runs import ROLL, done, unit
 from yakt.ops.apply.facts import Registration, Service
 from yakt.ops.apply.ports import StoppedError
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.ledger import Ledger
 
 HOSTS = ["n1", "n2", "n3", "b2", "b3"]
-ROLL = ["restart 11", "restart 12", "restart 13"]
 
 
 @pytest.fixture
@@ -26,20 +26,10 @@ def world(directory):
     return world
 
 
-def done(world, directory, **options):
-    assert world.apply(directory, **options) == ""
-    world.assert_matches(directory)
-    return world.actions
-
-
 def refused(world, directory, **options):
     problem = world.apply(directory, **options)
     assert (problem[:8], world.actions) == ("refused:", []), problem
     return problem
-
-
-def unit(world, server_id):
-    return world.unit(world.at(server_id))
 
 
 def test_the_leader_restarts_last(world, directory):

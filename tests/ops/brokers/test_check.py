@@ -4,26 +4,18 @@ import pytest
 from msgspec.structs import replace
 
 from tests.ops.brokers.descriptions import described
+from tests.ops.brokers.inspections import CLUSTER, HOURS, MS, POLICY, findings
 from tests.support.checking import check, printed_commands
 from tests.support.polling import eventually
 from yakt.image.effective_configs import ConfigSource, EffectiveConfig
 from yakt.metadata.certificates import Validity
-from yakt.metadata.queries import CheckCluster
-from yakt.ops.brokers.check import check_cluster
-from yakt.ops.brokers.description import AUTHORIZER, PERMISSIONS, Doubt, Inspection
+from yakt.ops.brokers.description import AUTHORIZER, PERMISSIONS, Doubt
 from yakt.ops.brokers.model import LogDir
 from yakt.testing import KafkaCluster
 
-CLUSTER = described([[11, 12]], count=2)
 DAY = 86400
-MS, HOURS, POLICY = "log.retention.ms", "log.retention.hours", "log.cleanup.policy"
 AFTER = "log.message.timestamp.after.max.ms"
 UNLIMITED = 2**63 - 1
-
-
-def findings(cluster=CLUSTER, **told):
-    answer = check_cluster(cluster, {}, Inspection(**told), CheckCluster(), 0)
-    return {row.pairs["code"]: row.pairs for row in answer.rows}
 
 
 def difference(*files, source=ConfigSource.STATIC, cluster=CLUSTER):

@@ -8,7 +8,7 @@ import attrs
 import pytest
 import trio
 
-from tests.ops.brokers.test_check import HOURS, MS, findings
+from tests.ops.brokers.inspections import HOURS, MS, findings
 from tests.support.checking import check
 from yakt.image.effective_configs import ConfigSource, EffectiveConfig
 from yakt.kafka.client import ClientSettings, KafkaRefusalError, SaslUser
