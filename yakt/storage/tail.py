@@ -14,7 +14,7 @@ from yakt.wire import no_ops
 IDLE_BATCHES_MAX = 4096
 """How many batches an idle log keeps. These are the NoOps of half an hour."""
 _DROPPED_PER_NO_OP = 32
-"""So few that replicas can still catch up from memory after a burst, and so many that it is freed within an hour."""
+"""How many batches each NoOp drops. Replicas can still read a burst from memory, which is freed within an hour."""
 _COMPACT_AT = 1024
 """The lists are compacted when they contain this many removed batches, and at least as many removed as kept ones."""
 _REMOVED = RecordBatch(Offset(0), Epoch(0), 0, 0, b"")

@@ -134,7 +134,7 @@ def run_from(first: RecordBatch, data: bytes, position: int, end_offset: int = 2
 
 
 def gather(batches: Sequence[RecordBatch]) -> Sequence[BatchOrRun]:
-    """These consecutive, checked batches, with runs in place of their long sequences of NoOps."""
+    """Replace the long sequences of NoOps among consecutive, checked batches by runs."""
     if len(batches) < COUNT_MIN:
         return batches
     gathered: list[BatchOrRun] = []

@@ -128,7 +128,7 @@ def _values(state: MetadataImage) -> Counter[bytes]:
 
 
 def _comparable(values: Iterable[bytes], state: MetadataImage, has_tags: bool) -> Counter[bytes]:
-    """These records of a state as they are compared, without YAKt's own if `has_tags` is false."""
+    """Put records into the form in which they are compared, without YAKt's own if `has_tags` is false."""
     if has_tags:
         return Counter(value for value in values if not _may_be_missing(decode(value)))
     records = (with_sorted_entity(with_sorted_end_points(decode(value))) for value in values)

@@ -30,7 +30,7 @@ class RestartGuard(Protocol):
     """Judges each broker that a roll restarts. No two calls overlap. A YaktError ends the roll."""
 
     async def before_restart(self, broker_ids: Collection[int]) -> None:
-        """These brokers are next. The round may still be put off."""
+        """Called before the roll restarts these brokers. The round may still be put off."""
 
     async def after_restart(self, broker_ids: Collection[int], *, are_back: bool) -> None:
         """Called repeatedly while these brokers start, and with `are_back` before they get their leaderships."""
