@@ -14,6 +14,7 @@ import pytest
 import trio
 
 from tests.logs import capture_logs
+from tests.support.polling import eventually
 from yakt.client.trio_connection import TrioConnection
 from yakt.errors import RefusedError
 from yakt.lab.dev.cluster import open_cluster
@@ -123,8 +124,11 @@ def test_sigterm_stops_the_first_process_of_a_container_while_it_starts(tmp_path
     with subprocess.Popen(command) as container:
         try:
             with file.open("w"):
-                first = Path(f"/proc/{container.pid}/task/{container.pid}/children").read_text()
-                os.kill(int(first), signal.SIGTERM)
+                first = int(Path(f"/proc/{container.pid}/task/{container.pid}/children").read_text())
+                # If a signal arrives just before a system call, Python runs its handler only when that call returns.
+                # Unlike the read of a real file, this one never does, so the signal must interrupt it.
+                eventually(lambda: "State:\tS" in Path(f"/proc/{first}/status").read_text())
+                os.kill(first, signal.SIGTERM)
                 assert container.wait(HANGS_S) == 128 + signal.SIGTERM
         finally:
             container.kill()
