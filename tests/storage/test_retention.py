@@ -16,8 +16,9 @@ from tests.storage.directories import (
 from tests.storage.quiet_model import DAY_MS, HOUR_MS, limits_of, run_quietly
 from yakt.errors import ReadError
 from yakt.storage import format as fmt
+from yakt.storage.cleaner import THINNED_MAX
 from yakt.storage.retention import RETAINED_SNAPSHOTS
-from yakt.storage.store import THINNED_MAX, LogLimits
+from yakt.storage.store import LogLimits
 
 
 def started(**limits):
