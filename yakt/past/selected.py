@@ -132,7 +132,8 @@ class SelectedReader:
 
     async def is_without_changes(self, since: int, end_offset: int) -> bool:
         """Whether `[since, end_offset)` is known to change nothing, so that no snapshot has to be loaded for it."""
-        return await self.index.is_without_changes(self.batch_at(since).base_offset, end_offset)
+        start = max(self.batch_at(since).base_offset, self.store.start_offset)  # A snapshot may end within a batch.
+        return await self.index.is_without_changes(start, end_offset)
 
     def batch_at(self, offset: int) -> RecordBatch:
         """The batch of the log that has this offset."""
