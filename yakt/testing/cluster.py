@@ -376,7 +376,7 @@ class KafkaCluster:
         of 0 cancels earlier calls for the API, or with `topic` or `group` only those for that topic or group.
 
         An error that reports the state of a member or a transaction also brings that state about. For example,
-        UNKNOWN_MEMBER_ID removes the member from its group, and PRODUCER_FENCED aborts the producer's transaction.
+        UNKNOWN_MEMBER_ID removes a member from a classic group, and PRODUCER_FENCED aborts the producer's transaction.
 
         With `group`, only requests about that consumer group count, so no other group's consumer can take the error.
 

@@ -120,6 +120,21 @@ def test_a_member_with_a_stale_epoch_gets_a_new_one_and_keeps_its_partitions(clu
     assert (member.beat(), member.epoch, len(member.owned)) == (0, epoch + 1, 1)
 
 
+def test_a_member_of_the_consumer_protocol_can_repeat_a_failed_commit(cluster, wire, name):
+    member = Member(wire, name, "a")
+    member.join(name)
+    cluster.fail(api="OffsetCommit", error="UNKNOWN_MEMBER_ID")
+    assert [wire.commit(name, name, 1, "a", member.epoch) for _ in range(2)] == [E.UNKNOWN_MEMBER_ID, 0]
+
+
+def test_a_classic_member_that_keeps_its_id_can_repeat_a_failed_commit(cluster, wire, name, member, producer):
+    cluster.fail(api="OffsetCommit", error="GROUP_ID_NOT_FOUND")
+    assert [wire.commit(name, name, 1, member, 1) for _ in range(2)] == [E.GROUP_ID_NOT_FOUND, 0]
+    cluster.fail(api="TxnOffsetCommit", error="UNKNOWN_MEMBER_ID")
+    assert producer.commit(wire, 1, member, 1) == E.UNKNOWN_MEMBER_ID
+    assert heartbeat(wire, name, member, 1) == 0
+
+
 def test_an_old_generation_in_a_transaction_does_not_remove_the_consumer(cluster, wire, name, member, producer):
     cluster.fail(api="TxnOffsetCommit", error="ILLEGAL_GENERATION")
     assert producer.commit(wire, 1, member, 1) == E.ILLEGAL_GENERATION
