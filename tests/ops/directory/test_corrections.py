@@ -185,3 +185,23 @@ def test_a_broker_whose_files_were_only_moved_aside_comes_back_with_its_id(patte
         aside.rename(path)
     assert "warning" not in init("--update")
     assert servers()[13] == "b3"
+
+
+@pytest.mark.slow
+def test_the_entry_of_a_removed_broker_without_files_is_dropped_and_its_id_stays_used():
+    edit(MANIFEST, ', "13@b3"', "")
+    shutil.rmtree(CLUSTER / "b3")
+    for path in ADMIN.glob("broker13.*"):
+        path.unlink()
+    init("--update")
+    before = files()[MANIFEST]
+
+    edit(MANIFEST, "12@b2", "13@b2")  # That broker could not use its disks with another id.
+    assert "has or had the id 13" in init("--update", status=1)
+
+    edit(MANIFEST, '"13@b2"', '"12@b2", "13@b3"')
+    said = init("--update")
+    assert "lists broker 13 on b3, which has no files" in said
+    assert files()[MANIFEST] == before
+    follow_advice(said)
+    assert (servers()[14], 13 in servers()) == ("b3", False)

@@ -123,12 +123,10 @@ def _is_similar(written: str, known: str) -> bool:
     return SequenceMatcher(None, written.lower(), known).ratio() >= _SIMILARITY_MIN
 
 
-def parse_manifest(
-    directory: Path, text: str | None, broker_ids_with_files: Collection[int] = ()
-) -> tuple[Layout, bool]:
+def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
     """The cluster, and whether the file has its current servers and not only the first. Raises ConfigError.
 
-    A removed broker returns if the user puts back both its entry and its files.
+    A listed broker may have a removed id, because only the other files tell whether that broker has returned.
     """
     path = directory / MANIFEST
     if text is None:
@@ -140,16 +138,16 @@ def parse_manifest(
         first = plan_cluster(directory, cluster.id, cluster.release_version, cluster.hosts, cluster.brokers)
         if (current := manifest.current) is None:
             return first, False
-        brokers = _servers("brokers", current.brokers)
-        returned_ids = {broker.id for broker in brokers if broker.id in broker_ids_with_files}
         layout = attrs.evolve(
             first,
             nodes=_servers("nodes", current.nodes),
-            brokers=brokers,
-            removed_ids=frozenset(current.removed_ids) - returned_ids,
+            brokers=_servers("brokers", current.brokers),
+            removed_ids=frozenset(current.removed_ids),
             rotation=current.rotation,
         )
-        return checked(layout, "[current]"), True
+        broker_ids = {broker.id for broker in layout.brokers}
+        checked(attrs.evolve(layout, removed_ids=layout.removed_ids - broker_ids), "[current]")
+        return layout, True
     except (msgspec.DecodeError, RecursionError, ValueError) as exc:
         raise refusal(f"{path} is damaged: {exc}; correct it, or restore it from a backup") from None
     except ConfigError as exc:

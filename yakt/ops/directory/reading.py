@@ -22,7 +22,7 @@ from yakt.ops.directory.paths import (
 )
 from yakt.ops.directory.recovery import adoption, corrections, old_backups, old_records
 from yakt.ops.directory.recovery.corrections import Correction
-from yakt.ops.directory.server_files import brokers_with_files, node_configs, removed_node_ids
+from yakt.ops.directory.server_files import node_configs
 
 
 @attrs.frozen(kw_only=True)
@@ -91,14 +91,14 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
     manifest = files.get(MANIFEST)
     if manifest is None and may_rebuild:
         manifest = adoption.rebuild_manifest(path, files)
-    broker_ids = {broker.id for broker in brokers_with_files(files)} - removed_node_ids(files)
-    listed, is_current = parse_manifest(path, manifest, broker_ids)
+    listed, is_current = parse_manifest(path, manifest)
     if not may_have_other_id:
         _check_cluster_id(listed, files)
     if recorded and not is_current:
         raise refusal(f"{path / MANIFEST} is damaged: it has lost the table [current]; restore it from a backup")
 
-    moved = old_records.with_finished_moves(listed, files, recorded)
+    settled = adoption.settle_removed_brokers(listed, files)
+    moved = old_records.with_finished_moves(settled, files, recorded)
     unedited = old_records.without_left_hosts(recorded, files)
     moves = broker_moves.find_moves(moved, files, unedited) if is_current else []
     layout = adoption.adopt(moved, files, recorded, is_current=is_current, moving_ids={move.new.id for move in moves})

@@ -46,6 +46,27 @@ def adopt(
     return _without_deleted_brokers(layout, disk, recorded, moving_ids)
 
 
+def settle_removed_brokers(listed: Layout, disk: Files) -> Layout:
+    """A removed broker that is listed again returns if its settings are back. Otherwise its entry is dropped.
+
+    Raises ConfigError if the entry would give the removed id to another broker.
+    """
+    relisted = [broker for broker in listed.brokers if broker.id in listed.removed_ids]
+    if not relisted:
+        return listed
+
+    ids_with_files = {broker.id for broker in brokers_with_files(disk)} - removed_node_ids(disk)
+    returned_ids = {broker.id for broker in relisted} & ids_with_files
+    removed_ids = listed.removed_ids - returned_ids
+    staying = tuple(
+        broker
+        for broker in listed.brokers
+        if broker.id not in removed_ids or Path(broker.host, "server.properties") in disk
+    )
+    settled = attrs.evolve(listed, brokers=staying or listed.brokers, removed_ids=removed_ids)
+    return checked(settled, str(listed.directory / MANIFEST))
+
+
 def rebuild_manifest(directory: Path, disk: Files) -> str:
     """The text of a lost `init.toml`, from the hosts' files. Raises ConfigError."""
     configs = [config for path, config in node_configs(disk).items() if path.name == "node.toml"]
