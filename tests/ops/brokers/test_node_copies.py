@@ -10,6 +10,7 @@ import trio
 
 from tests.ops.brokers.inspections import HOURS, MS, findings
 from tests.support.checking import check
+from tests.support.polling import HANGS_S
 from yakt.image.effective_configs import ConfigSource, EffectiveConfig
 from yakt.kafka.client import ClientSettings, KafkaRefusalError, SaslUser
 from yakt.kafka.messages import configs
@@ -22,6 +23,12 @@ from yakt.testing import KafkaCluster
 
 OUTDATED = "broker_properties_outdated"
 YEAR = {HOURS: EffectiveConfig("8760", ConfigSource.STATIC)}
+
+
+@pytest.fixture(autouse=True)
+def _patient(monkeypatch):
+    """A node that answers late is left out silently, which must not happen on a busy machine."""
+    monkeypatch.setattr("yakt.ops.brokers.node_copies.ANSWER_S", HANGS_S)
 
 
 def test_only_a_copy_that_keeps_less_than_a_file_is_noted_until_the_advice_is_followed():
