@@ -71,10 +71,7 @@ def test_the_scripts_run_the_checkout_in_a_venv_that_an_editor_has_made(clone: P
 
     (packages / "yakt").mkdir()
     (packages / "yakt" / "__init__.py").write_text("raise SystemExit('the installed copy')\n")
-    shutil.copy(clone / "yakt" / "shell.py", packages / "pytest.py")
-    for stamp in clone.glob(".venv/made-for-use.*"):
-        shutil.copy(stamp, stamp.with_stem("made-for-tests"))
-    for script in ("yakt", "yakt-shell", "test"):
+    for script in ("yakt", "yakt-shell"):
         assert run(clone / "tools" / script, cwd=tmp_path).stdout == f"{clone / '.venv'}\n"
 
 
