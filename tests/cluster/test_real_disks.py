@@ -120,7 +120,7 @@ def scripts_of(heading):
 
 
 def nodes_named(comment, lacking):
-    if comment.startswith("# On each node that lacks its real directory"):
+    if comment.startswith("# On each node of case A"):
         return lacking
     return [node_id for node_id in (1, 2, 3) if f"n{node_id}" in comment] or pytest.fail(comment)
 

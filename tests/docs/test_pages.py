@@ -1,8 +1,10 @@
 """Every command of the manual works when it is typed in order in a fresh checkout."""
 
 import os
+import re
 import shutil
 import socket
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,7 +13,9 @@ import pytest
 
 from tests.docs.typist import Step, Typist, steps_of
 from tests.kafka.lab.class_data import write_java_home
+from tests.support import manual
 from tests.support.releases import RELEASES, released_pages, releases_since
+from yakt import __version__
 from yakt.lab.dev.releases import find_release
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
@@ -69,6 +73,15 @@ def typist(checkout: Path) -> Iterator[Typist]:
 @pytest.mark.parametrize("name", PAGES)
 def test_page(name: str, typist: Typist) -> None:
     type_all(PAGES[name], typist)
+
+
+@pytest.mark.before_release
+def test_an_upgrade_builds_the_wheel_that_it_installs(checkout: Path) -> None:
+    [build] = re.findall(r"`(tools/pip .*?)`", manual.section("upgrade.md", "Rolling upgrade"))
+    install, _ = manual.scripts("upgrade.md", "Rolling upgrade")
+    shutil.rmtree(checkout / "dist", ignore_errors=True)
+    subprocess.run(["sh", "-c", build], cwd=checkout, check=True)
+    assert (checkout / install.split()[-1].replace("VERSION", __version__)).is_file()
 
 
 def earlier_pages():

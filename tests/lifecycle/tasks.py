@@ -78,8 +78,10 @@ def install_release(cluster, wheel):
     """Upgrade or roll back."""
     cluster.operator.words["VERSION"] = wheel.version
     cluster.operator.change("upgrade.md", "Rolling upgrade")
+    cluster.wait_for("health", "ready=true")
+    printed = cluster.operator.follow_manual("upgrade.md", "Rolling upgrade", 1)
+    assert printed.count(f"server=yakt/{wheel.version}") == len(cluster.nodes)
     for host in cluster.nodes:
-        assert wheel.version in cluster.ask(f"hello --server {host}")
         assert wheel.version in cluster.hosts[host].run("yakt --version")
 
 
@@ -126,9 +128,9 @@ def _change_nodes(cluster, heading, expected):
 
 
 def replace_disk(cluster):
-    cluster.operator.follow_manual("operations.md", "Replace a lost or corrupt disk", 0)
+    cluster.operator.follow_manual("operations.md", "Replace a lost or corrupt disk", 0, 1)
     assert "give --empty-disk" in cluster.ask("apply cluster --skip b1,b2,b3", check=False)
-    cluster.operator.change("operations.md", "Replace a lost or corrupt disk", 1)
+    cluster.operator.change("operations.md", "Replace a lost or corrupt disk", 2)
 
 
 def back_up(cluster):
@@ -167,6 +169,24 @@ def recover_quorum(cluster):
     assert START_SERVICE in cluster.operator.follow_manual("backups.md", "4. Recover the surviving node")
     cluster.operator.follow_manual("backups.md", "5. Start the other nodes with empty data directories")
     cluster.operator.follow_manual("backups.md", "6. Make the other nodes voters")
+
+
+def replace_lost_machines(cluster):
+    """The machines n2 and n3 are gone, so nothing is typed there."""
+    operator = cluster.operator
+    for host in ("n2", "n3"):
+        cluster.hosts[host].kill()
+    operator.type(manual.scripts("backups.md", "1. Stop all nodes")[0], "n1")
+    operator.follow_manual("backups.md", "4. Recover the surviving node")
+
+    cluster.hosts.boot("n4", "n5")
+    *moves, apply = manual.scripts("backups.md", "If the other machines are gone for good")[0].splitlines()
+    for move in moves:
+        operator.type(move)
+    printed = operator.apply(apply.removeprefix("yakt apply cluster").replace("VERSION", operator.words["VERSION"]))
+    assert "cannot be stopped there" in printed
+    cluster.nodes = ["n1", "n4", "n5"]
+    assert re.findall(r"- voter .*address=(\w+)", cluster.ask("quorum show")) == cluster.nodes
 
 
 def restore(cluster):

@@ -239,11 +239,12 @@ def test_a_voter_whose_directory_is_a_mount_point_is_replaced_after_moving_its_c
     [old_id] = host.sudo(f"sed -n s/^directory.id=//p {directory}/meta.properties").split()
     assert old_id in cluster.ask("quorum show")
 
-    move, _ = manual.scripts("operations.md", "Replace a lost or corrupt disk")
-    assert "Device or resource busy" in host.run(move, check=False)
+    move, enable, _ = manual.scripts("operations.md", "Replace a lost or corrupt disk")
+    assert "Device or resource busy" in host.run(move.replace("nodeN", "node3"), check=False)
     host.sudo(f"mkdir /srv/old; mv {directory}/* /srv/old")
+    host.run(enable)
     assert "give --empty-disk n3" in cluster.operator.apply(status=1)
-    cluster.operator.change("operations.md", "Replace a lost or corrupt disk", 1)
+    cluster.operator.change("operations.md", "Replace a lost or corrupt disk", 2)
 
     cluster.wait_until_well()
     assert old_id not in cluster.ask("quorum show")

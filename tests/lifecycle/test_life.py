@@ -48,6 +48,15 @@ def test_hosts_that_the_last_release_has_installed_are_upgraded_and_rolled_back(
     assert "restart" not in cluster.operator.apply()
 
 
+@pytest.mark.before_release
+def test_two_nodes_that_are_gone_with_their_machines_are_replaced(hosts, new_wheel):
+    cluster = Cluster(hosts, has_brokers=False)
+    with cluster.task("set up"):
+        tasks.set_up_by_apply(cluster, new_wheel)
+    with cluster.task("replace two machines"):
+        tasks.replace_lost_machines(cluster)
+
+
 def whole_life(wheel_of_0_9, new_wheel):
     kafka = find_kafka(NEWEST)
     return (

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import re
 import shlex
 import shutil
 import socket
@@ -88,9 +89,11 @@ def test_a_waiting_client_gets_no_response_and_does_not_delay_the_exit_if_a_topi
         assert response.result() is None
 
 
-def run_recipe(directory, port, tests, *, yakt=None, seconds=60, shell=("sh",)):
-    """Run the manual's script with another port, and with these tests. Returns its result."""
+def run_recipe(directory, port, tests, *, yakt=None, seconds=60, shell=("sh",), start=None):
+    """Run the manual's script with another port, and with these tests. `start` replaces its line `yakt dev`."""
     [script] = scripts("testing.md", "A script for CI")
+    if start:
+        script = re.sub(r"(?m)^yakt dev .*\n", start, script)
     for old, new in (("go test ./...", tests), ("9092", str(port)), ("-ge 60", f"-ge {seconds}")):
         assert old in script
         script = script.replace(old, new)
@@ -120,6 +123,19 @@ def test_the_script_for_ci_runs_the_tests_on_a_ready_cluster_stops_it_and_keeps_
     tests += f"--bootstrap-server 127.0.0.1:{port}; return {status}; }}; yakt_tests"
     done = run_recipe(tmp_path, port, tests, shell=shell)
     assert (done.returncode, done.stdout.count('"leader":')) == (status, 6), done
+
+
+@pytest.mark.before_release
+@pytest.mark.skipif(shutil.which("go") is None, reason="Go is needed")
+def test_a_test_in_go_kills_and_starts_a_broker_of_the_script_for_ci(tmp_path):
+    port = free_ports(3)
+    [start] = scripts("testing.md", "Kill a broker from a test")
+    [source] = scripts("testing.md", "Kill a broker from a test", "go")
+    (tmp_path / "orders_test.go").write_text(source.replace("9093", str(port + 1)))
+    subprocess.run(["go", "test", "-c", "-o", "orders.test", "orders_test.go"], cwd=tmp_path, check=True)
+
+    done = run_recipe(tmp_path, port, "./orders.test -test.v", start=start)
+    assert (done.returncode, "PASS: TestWithoutBroker12" in done.stdout) == (0, True), done
 
 
 def test_the_script_for_ci_runs_no_tests_against_another_program_on_its_port(tmp_path):

@@ -1,4 +1,4 @@
-"""The procedures of docs/certificates.md for expired certificates and a lost `cluster/admin`, on real nodes."""
+"""The manual's procedures for expired certificates, a lost `cluster/admin` and an unknown change, on real nodes."""
 
 import re
 import shutil
@@ -188,7 +188,8 @@ def test_expired_nodes_that_are_cut_off_from_the_valid_one_serve_after_a_stop_of
 
 
 def test_a_cluster_whose_ca_has_expired_serves_again_with_a_new_one(hosts, operator):
-    first_stages, stop_all, last_stage = manual.scripts("certificates.md", "If the CA has expired")
+    first_stages, last_stage = manual.scripts("certificates.md", "If the CA has expired")
+    _, stop_all, _, _ = manual.scripts("certificates.md", "If the certificates have expired")
     let_expire(hosts, "ca.pem")
     assert "expired" in operator.attempt("yakt health")[1]
     status, said = operator.attempt("yakt init cluster --renew")
@@ -246,3 +247,12 @@ def test_admin_is_rebuilt_without_a_backup_and_the_lost_login_stops_working(host
     assert not any(is_accepted(operator, "lost.pem", name) for name in NODES)
     assert [hosts[name].starts for name in NODES] == [1, 1, 1]
     assert [hosts[name].starts for name in BROKERS] == [4, 4, 4]
+
+
+def test_the_commands_for_an_audit_name_the_user_who_has_changed_a_topic(operator):
+    wait_for(operator, "yakt topic create orders", "OK ")
+    [script] = manual.scripts("lines.md", "History and audit")
+    for line in script.splitlines():
+        said = operator.type(line.partition("#")[0].strip())
+        assert re.search('principal="?User:CN=admin', said), said
+        assert "orders" in said
