@@ -114,6 +114,10 @@ class DegradableCluster:
         others = [one.host for one in self.load.servers.brokers.values() if one.id != broker_id]
         self._brokers[broker_id].degrade(fault, others)
 
+    def cut_off_from_controllers(self, broker_id: int) -> None:
+        ports = [node.config.kafka.listen.port for node in self.load.servers.nodes.values()]
+        self._brokers[broker_id].cut_off_from_controllers(ports)
+
     async def active_controller(self) -> int:
         await self.rows("TOPIC LIST")  # This read waits until there is one.
         return (await ask(self.client, "QUORUM SHOW")).pairs["leader"]
@@ -156,12 +160,16 @@ class DegradableCluster:
         """Read the whole topic while the producers go on. `without` is a broker that cannot be asked."""
         acks_all = set().union(*(one.acknowledgements.records for one in self.load.producers))
         acks_1 = set(self._acks_1.acknowledgements.records)
+        found = await self.stored_records(without)
+        return Audit(len(acks_all), len(acks_all - found), len(acks_1 - found))
+
+    async def stored_records(self, without: int | None = None) -> set[tuple[int, str]]:
+        """The partition and the value of each record in the topic."""
         await self.load.wait_writes()  # The high watermarks have now passed the records with acks=1 too.
         # librdkafka sees the end of a partition only in an empty response, so a fetch must not wait for a record.
         read = partial(read_all, **{"fetch.wait.max.ms": "5"})
         records = await trio.to_thread.run_sync(read, self.load.bootstrap(without), TOPIC)
-        found = {(partition, value) for partition, _, value in records}
-        return Audit(len(acks_all), len(acks_all - found), len(acks_1 - found))
+        return {(partition, value) for partition, _, value in records}
 
 
 @asynccontextmanager

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from enum import Enum
 
-from tests.bench.degraded.network import Machine
+from tests.bench.degraded.network import BRIDGE_HOST, Machine
 from tests.kafka.lab.hanging_disk import HangingDisk
 from tests.kafka.lab.launcher import launch_with
 from yakt.lab.dev.brokers import BrokerProcess
@@ -53,6 +53,13 @@ class FaultyBroker:
                 kill_all([self._broker])
             case Fault.VANISHED:
                 self._machine.drop("iif eth0", "oif eth0")
+
+    def cut_off_from_controllers(self, ports: Iterable[int]) -> None:
+        """The clients share the controllers' host, and still reach the broker."""
+        listed = ", ".join(map(str, ports))
+        incoming = f"ip saddr {BRIDGE_HOST} tcp sport {{ {listed} }}"
+        outgoing = f"ip daddr {BRIDGE_HOST} tcp dport {{ {listed} }}"
+        self._machine.drop(incoming, outgoing)
 
     def heal(self) -> None:
         self._machine.heal()
