@@ -33,10 +33,12 @@ RELENTLESS_SHARE = 0.1
 
 def draw(seed: int, nodes: int | None = None) -> Parameters:
     """The parameters of a seed; with `nodes`, only the number of voters differs."""
+    if seed % 10 in FAILOVER_DIGITS:
+        # These keep young clocks. Old ones reorder the events, and only a few known seeds reach some classic bugs.
+        return draw_for_failovers(seed, nodes)
+
     if seed % 10 in BOOTSTRAP_DIGITS:
         drawn = draw_for_bootstrap(seed, nodes)
-    elif seed % 10 in FAILOVER_DIGITS:
-        drawn = draw_for_failovers(seed, nodes)
     else:
         drawn = _keep_writes_flowing(seed, draw_mixed_faults(seed, nodes))
     return attrs.evolve(drawn, has_long_uptime=seed % 3 == 0)
