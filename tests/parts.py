@@ -73,7 +73,7 @@ PARTS = {
         "tests/lifecycle/test_ordinary_hosts.py",
         "tests/lifecycle/test_printed_steps.py",
     ),
-    "retentions": ("tests/lifecycle/test_shorter_retentions.py",),
+    "retentions": ("tests/lifecycle/test_shorter_retentions.py", *_real("saved_partitions")),
     "applications": ("tests/lifecycle/test_company.py",),
     "lifecycle": ("tests/lifecycle/",),
     "machines": ("tests/machines/",),

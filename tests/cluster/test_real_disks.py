@@ -65,9 +65,11 @@ class Machines:
             machine = data.parents[1]
             shutil.copytree(machine / source / data.name, machine / target / data.name, dirs_exist_ok=True)
 
-    async def follow(self, heading, *, lacking=(1, 2, 3), way="copy"):
-        """Run the section's scripts on the nodes that their comments name. `lacking` are the nodes without their real
-        directories. The test stands in for systemd, sudo and mount. Raises CalledProcessError at the first failure."""
+    async def follow(self, heading, *, lacking=(1, 2, 3), lost=(), way="copy"):
+        """Run the section's scripts on the nodes that their comments name. Raises CalledProcessError at a failure.
+
+        `lacking` are the nodes of case A, and `lost` those of case C. The test stands in for systemd, sudo and mount.
+        """
         for script in scripts_of(heading):
             if any(command in script for name, command in WAYS.items() if name != way):
                 continue
@@ -75,10 +77,11 @@ class Machines:
             if STOP in lines:
                 await stop_all(self.cluster)
             commands = "\n".join(line for line in lines if line not in (STOP, START))
-            for node_id in nodes_named(comment, lacking):
+            node_ids = nodes_named(comment, lacking, lost)
+            for node_id in node_ids:
                 self._run(self.cluster.node(node_id), commands)
             if START in lines:
-                await start(self.cluster, 1, 2, 3)
+                await start(self.cluster, *node_ids)
 
     def _run(self, node, commands):
         data = node.config.node.data
@@ -119,7 +122,11 @@ def scripts_of(heading):
     return manual.scripts("empty-disks.md", heading)
 
 
-def nodes_named(comment, lacking):
+def nodes_named(comment, lacking, lost):
+    if comment.startswith("# On each node of case A or C"):
+        return [*lacking, *lost]
+    if "except for nodes of case C" in comment:
+        return [node_id for node_id in (1, 2, 3) if node_id not in lost]
     if comment.startswith("# On each node of case A"):
         return lacking
     return [node_id for node_id in (1, 2, 3) if f"n{node_id}" in comment] or pytest.fail(comment)
@@ -181,6 +188,21 @@ async def test_the_real_directories_serve_their_broker_and_the_copies_are_kept(t
         assert await machines.is_broker_served()
         assert await has(machines.cluster.node(1), "real49")
         assert len(list(tmp_path.glob(f"n?/data/old-*/{fmt.FOREIGN_LOGS}"))) == 3
+
+
+@pytest.mark.before_release
+async def test_a_node_whose_real_directory_is_lost_votes_again_after_the_others_have_theirs_back(tmp_path):
+    async with on_old_copies(tmp_path) as machines:
+        cluster = machines.cluster
+        shutil.rmtree(tmp_path / "n3" / "real")
+        await machines.follow(BRING_BACK, lacking=(1, 2), lost=(3,))
+        assert await machines.is_broker_served()
+
+        await start(cluster, 3)
+        await ok(cluster.node(1), "QUORUM REPLACE id=3 timeout=60000")
+        await health(cluster.node(1), tolerates=1)
+        assert await has(cluster.node(3), "real49")
+        assert await machines.is_broker_served()
 
 
 async def test_a_node_that_has_kept_its_disk_keeps_its_directory_when_the_lost_disks_are_mounted_again(tmp_path):

@@ -1,0 +1,66 @@
+"""A real broker has deleted records too early, but must start with its data, since a partition exists only there."""
+
+import shlex
+import subprocess
+from contextlib import ExitStack
+
+import pytest
+
+from tests.kafka.lab.cluster import WAIT_S, running_cluster
+from tests.kafka.lab.records import Records, segments_of
+from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST
+from tests.support import manual
+from tests.support.polling import eventually
+from yakt.lab.dev.own_command import yakt_command
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow, BEFORE_RELEASE]
+DELETES_AT_ONCE = {
+    "log.retention.ms": "1",
+    "log.retention.check.interval.ms": "200",
+    "log.initial.task.delay.ms": "0",
+    "log.cleaner.enable": "false",  # Kafka logs an error if its cleaner starts during the first deletion.
+}
+
+
+def run_once_with_a_tiny_retention(cluster, broker_id, topic):
+    broker = cluster.broker(broker_id)
+    [segment] = segments_of(broker, topic)
+    settings = broker.more
+    cluster.terminate(broker_id)
+    broker.more = {**settings, **DELETES_AT_ONCE}
+    cluster.start(broker_id)
+    eventually(lambda: not segment.exists())
+    cluster.terminate(broker_id)
+    broker.more = settings
+
+
+def commands_of_the_manual(cluster):
+    [script] = manual.scripts("lost-records.md", "Start the broker with its data")
+    script = script.replace("b2:9092", cluster.broker(12).address)
+    script = script.replace("cluster/admin/client.properties", "/dev/null")
+    return [yakt_command(*shlex.split(line)[1:]) for line in script.splitlines()]
+
+
+def test_the_partitions_that_are_moved_before_the_start_keep_their_records(kafka_tools, tmp_path, monkeypatch):
+    with running_cluster([NEWEST] * 3, tmp_path, kafka_tools) as cluster, ExitStack() as stack:
+        # The offline partitions come first in the plan, and are more than may move at a time.
+        cluster.ask("TOPIC CREATE alone assignment=[[11]] config.retention.ms=-1")
+        cluster.ask("TOPIC CREATE empty assignment=[[11],[11],[11],[11],[11],[11]]")
+        cluster.ask("TOPIC CREATE shared assignment=[[11,12]]")
+        records = Records(cluster)
+        records.produce("alone", "shared")
+        run_once_with_a_tiny_retention(cluster, 11, "shared")
+
+        monkeypatch.setenv("YAKT_SERVER", str(cluster.processes.node(1).line_address))
+        plan, apply = commands_of_the_manual(cluster)
+        subprocess.run(plan, cwd=tmp_path, check=True, timeout=WAIT_S)
+        reassignment = stack.enter_context(subprocess.Popen(apply, cwd=tmp_path))
+        stack.callback(reassignment.kill)
+        cluster.wait("PARTITION LIST broker=11", lambda rows: all(row["leader"] in (None, -1) for row in rows))
+        assert reassignment.poll() is None
+
+        cluster.start(11)
+        assert reassignment.wait(WAIT_S) == 0
+        assert not cluster.ask("PARTITION LIST broker=11").rows
+        for topic, acknowledged in records.acknowledged.items():
+            assert records.read(topic) == acknowledged
