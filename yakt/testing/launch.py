@@ -9,6 +9,7 @@ import os
 import signal
 import socket
 import subprocess
+import sys
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -21,6 +22,10 @@ from yakt.testing.pytest_runs import current_run
 
 END_S = 30.0
 _POLL_S = 0.001
+if sys.platform == "linux":
+    _DIRECTORY_FLAGS = os.O_PATH  # needs no permission to read the directory
+else:
+    _DIRECTORY_FLAGS = os.O_RDONLY
 
 
 class ForkServer:
@@ -34,7 +39,7 @@ class ForkServer:
 
     def request_fork(self, directory: Path, channel: int, log: int, pipe: int) -> None:
         """Send a request, as one message, so that threads need no lock. Raises OSError if the server has ended."""
-        working_directory = os.open(".", os.O_PATH)
+        working_directory = os.open(".", _DIRECTORY_FLAGS)
         try:
             socket.send_fds(self._requests, [os.fsencode(directory)], [channel, log, pipe, working_directory])
         finally:
