@@ -35,7 +35,7 @@ def run_once_with_a_tiny_retention(cluster, broker_id, topic):
 
 
 def commands_of_the_manual(cluster):
-    [script] = manual.scripts("lost-records.md", "Start the broker with its data")
+    [script] = manual.scripts("lost-records.md", "If a partition has no leader")
     script = script.replace("b2:9092", cluster.broker(12).address)
     script = script.replace("cluster/admin/client.properties", "/dev/null")
     return [yakt_command(*shlex.split(line)[1:]) for line in script.splitlines()]
