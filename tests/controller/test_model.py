@@ -140,17 +140,17 @@ EXAMPLES = {
     Loss.BACKLOG_AT_DEMOTE: (f"replicas=2: {CATCH_UP}, demote 12", "before it has caught up"),
     Loss.BACKLOG_AT_SIGN: (
         "replicas=2 auto_demotion=1: stop 12, slow 12, start 12, hide 11, wait 16",
-        "skip that wait",
+        "except in the elections",
     ),
     Loss.BACKLOG_OVERDUE: (f"replicas=2: {CATCH_UP}, delay 12, wait 72", "still behind after"),
-    Loss.POWER: ("replicas=2 elr=1: kill 12, fence 12, power_off 11", "The last leader loses power"),
+    Loss.POWER: ("replicas=2 elr=1: kill 12, fence 12, power_off 11", "the leader loses power"),
     Loss.UNCLEAN: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, start 12", "An [unclean election]"),
     Loss.UNCLEAN_BESIDE_NEW_ID: ("replicas=2 min_isr=1 unclean=1: stop 12, stop 11, new_id 11", "passes over"),
     Loss.LOST_DISKS: ("replicas=2 min_isr=1: stop 12, stop 11, wipe 11", "lose their disks"),
     Loss.ALL_IDS_NEW: ("replicas=2: stop 11, stop 12, new_id 11, wipe 12", "lose their disks"),
     Loss.ALL_IDS_NEW_BESIDE_INTACT: (
         "replicas=3 elr=1: stop 13, stop 12, stop 11, new_id 12, wipe 11, new_id 13",
-        "once all ids are new",
+        "every replica of the partition has a new directory id",
     ),
 }
 """For each loss, a history, and words from its row in the manual."""
