@@ -10,6 +10,7 @@ import pytest
 import trio
 from msgspec.structs import replace
 
+from tests.docs.advice import assert_healthy, reason_with
 from tests.kafka.harness import Client
 from tests.kafka.requests import fetching
 from tests.ops.backup.commands import config_of, start, stop_all
@@ -101,9 +102,9 @@ class Machines:
             shutil.copytree(node.config.node.data / fmt.LOG_DIRECTORY, copy / fmt.LOG_DIRECTORY)
             shutil.copy(node.config.node.data / fmt.META_PROPERTIES, copy)
 
-    async def is_broker_served(self):
-        await write(self.cluster.node(1), "ready")
-        leader = await leader_of(self.cluster, self.cluster.node(1))
+    async def is_broker_served(self, asked=1):
+        await write(self.cluster.node(asked), "ready")
+        leader = await leader_of(self.cluster, self.cluster.node(asked))
         # A broker never returns to a lower epoch, and the real cluster may have had more elections than the copies.
         epoch = max(int((await ok(leader, "STATUS")).pairs["epoch"]), self.epoch)
         request = replace(fetching(epoch, self.offset, self.epoch), cluster_id=leader.config.cluster.id)
@@ -148,8 +149,8 @@ async def three_machines(directory):
 
 
 @asynccontextmanager
-async def on_old_copies(directory):
-    """The nodes run on old copies, and have refused a broker. Their real directories are in `real`."""
+async def with_old_copies(directory):
+    """The nodes are stopped. Each machine has an old copy in `old`, and a copy of its real directory in `real`."""
     async with three_machines(directory) as machines:
         cluster = machines.cluster
         await write(cluster.node(1), "early")
@@ -172,11 +173,17 @@ async def on_old_copies(directory):
         assert await machines.is_broker_served()
         await stop_all(cluster)
         machines.copy("data", "real")
+        yield machines
 
+
+@asynccontextmanager
+async def on_old_copies(directory):
+    """The nodes run on old copies, and have refused a broker. Their real directories are in `real`."""
+    async with with_old_copies(directory) as machines:
         for data in machines.directories:
             shutil.rmtree(data)
         machines.copy("old", "data")
-        await start(cluster, 1, 2, 3)
+        await start(machines.cluster, 1, 2, 3)
         assert not await machines.is_broker_served()
         await until(machines.remember_the_broker)
         yield machines
@@ -203,6 +210,26 @@ async def test_a_node_whose_real_directory_is_lost_votes_again_after_the_others_
         await health(cluster.node(1), tolerates=1)
         assert await has(cluster.node(3), "real49")
         assert await machines.is_broker_served()
+
+
+@pytest.mark.before_release
+async def test_a_node_that_has_refused_to_follow_the_old_copies_keeps_its_directory_and_serves_the_broker(tmp_path):
+    async with with_old_copies(tmp_path) as machines:
+        cluster = machines.cluster
+        for data in machines.directories[1:]:
+            shutil.rmtree(data)
+            shutil.move(data.parents[1] / "old" / data.name, data)
+        await start(cluster, 2, 3)
+        await write(cluster.node(2), "wrong")
+        assert not await machines.is_broker_served(asked=2)
+        await start(cluster, 1)
+        await reason_with(cluster.node(1), "leader_lacks_records")
+
+        await machines.follow(BRING_BACK, lacking=(2, 3))
+        assert await machines.is_broker_served()
+        await assert_healthy(cluster, "last")
+        assert not await has(cluster.node(1), "wrong")
+        assert not list(tmp_path.glob("n1/data/old-*"))
 
 
 async def test_a_node_that_has_kept_its_disk_keeps_its_directory_when_the_lost_disks_are_mounted_again(tmp_path):

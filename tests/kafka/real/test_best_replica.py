@@ -118,3 +118,56 @@ def test_the_advised_order_keeps_the_records_that_the_last_eligible_replica_has_
         cluster.start(last)
         wait_isr(11, 12, 13)
         assert records.read("orders") == records.acknowledged["orders"]
+
+
+def boot_disconnected_and_stop(cluster, broker):
+    """All other processes are suspended, so nothing answers the broker's attempts to register."""
+
+    async def launch():
+        cluster.processes.start(broker.id)
+
+    def count_attempts():
+        return broker.log_path.read_text().count("Unable to register the broker")
+
+    others = {*cluster.processes.nodes, *cluster.processes.brokers} - {broker.id}
+    for process_id in others:
+        cluster.pause(process_id)
+    earlier_attempts = count_attempts()
+    cluster.call(launch)
+    eventually(lambda: count_attempts() >= earlier_attempts + 3)
+    cluster.terminate(broker.id)
+    cluster.start(*others)
+
+
+@BEFORE_RELEASE
+def test_a_disconnected_boot_keeps_the_records_that_only_the_last_leader_has(kafka_tools, tmp_path):
+    with running_cluster([NEWEST] * 2, tmp_path, kafka_tools) as cluster:
+
+        def wait_isr(*members):
+            cluster.wait("TOPIC SHOW orders", lambda rows: {*rows[0]["isr"]} == {*members})
+
+        cluster.ask("TOPIC CREATE orders assignment=[[11,12]]")
+        records = Records(cluster)
+        records.produce("orders")
+        replicated = list(records.acknowledged["orders"])
+        cluster.kill(12)
+        wait_isr(11)
+        records.produce("orders")
+        last_record = records.acknowledged["orders"][-1]
+        cluster.kill(11)
+        [segment] = segments_of(cluster.broker(11), "orders")
+        flushed = segment.read_bytes()
+        assert last_record in flushed
+
+        cluster.start(12)
+        text = eventually(lambda: explain_at(cluster.broker(12).address, "orders"), lambda text: "unclean" in text)
+        elect_with_yakt(str(cluster.processes.node(1).line_address), text)
+        records.wait_for_leader("orders", 12)
+        boot_disconnected_and_stop(cluster, cluster.broker(11))
+        assert segment.read_bytes() == flushed
+
+        # The connected start deletes those records, so the manual's copy has to precede it.
+        cluster.start(11)
+        wait_isr(11, 12)
+        assert last_record not in segment.read_bytes()
+        assert records.read("orders") == replicated

@@ -3,6 +3,7 @@
 import shlex
 import subprocess
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 
@@ -22,14 +23,14 @@ DELETES_AT_ONCE = {
 }
 
 
-def run_once_with_a_tiny_retention(cluster, broker_id, topic):
+def run_once_with_a_tiny_retention(cluster, broker_id, *topics):
     broker = cluster.broker(broker_id)
-    [segment] = segments_of(broker, topic)
+    segments = [min(segments_of(broker, topic)) for topic in topics]
     settings = broker.more
     cluster.terminate(broker_id)
     broker.more = {**settings, **DELETES_AT_ONCE}
     cluster.start(broker_id)
-    eventually(lambda: not segment.exists())
+    eventually(lambda: not any(segment.exists() for segment in segments))
     cluster.terminate(broker_id)
     broker.more = settings
 
@@ -64,3 +65,42 @@ def test_the_partitions_that_are_moved_before_the_start_keep_their_records(kafka
         assert not cluster.ask("PARTITION LIST broker=11").rows
         for topic, acknowledged in records.acknowledged.items():
             assert records.read(topic) == acknowledged
+
+
+def test_the_topics_that_fit_on_the_other_brokers_keep_their_records_also_after_the_rebalance(
+    kafka_tools, tmp_path, monkeypatch
+):
+    run = partial(subprocess.run, cwd=tmp_path, check=True, timeout=WAIT_S)
+    moved = ["first", "second", "third"]
+    with running_cluster([NEWEST] * 3, tmp_path, kafka_tools) as cluster, ExitStack() as stack:
+        cluster.ask("TOPIC CREATE alone assignment=[[11]] config.retention.ms=-1")
+        cluster.ask("TOPIC CREATE wide assignment=[[11,12,13]]")
+        for topic in moved:
+            cluster.ask(f"TOPIC CREATE {topic} assignment=[[11,12]]")
+        records = Records(cluster)
+        records.produce("alone", "wide", *moved)
+        run_once_with_a_tiny_retention(cluster, 11, "wide", *moved)
+
+        monkeypatch.setenv("YAKT_SERVER", str(cluster.processes.node(1).line_address))
+        plan, apply = commands_of_the_manual(cluster)
+        refused = run(plan, check=False, capture_output=True, text=True)
+        assert refused.returncode == 1
+        assert "wide:0 needs 3 brokers" in refused.stderr
+        run([*plan, "--topics", ",".join(["alone", *moved])])
+        reassignment = stack.enter_context(subprocess.Popen(apply, cwd=tmp_path))
+        stack.callback(reassignment.kill)
+        cluster.wait("PARTITION LIST broker=11", lambda rows: {row["topic"] for row in rows} == {"alone", "wide"})
+        assert records.read("wide") == records.acknowledged["wide"]
+        cluster.start(11)
+        assert reassignment.wait(WAIT_S) == 5  # The drained broker is not empty, because it still has `wide`.
+
+        run(yakt_command("reassign", "plan", "balance.json", "--balance"))
+        run([word.replace("drain.json", "balance.json") for word in apply])
+        returned = {row.pairs["topic"] for row in cluster.ask("PARTITION LIST broker=11").rows} & {*moved}
+        assert returned
+        for topic in returned:
+            if cluster.ask(f"TOPIC SHOW {topic}").rows[0].pairs["leader"] != 11:
+                cluster.ask(f"PARTITION LEADER {topic}:0 to=11")
+            records.wait_for_leader(topic, 11)
+        for topic in ("alone", *moved):
+            assert records.read(topic) == records.acknowledged[topic]
