@@ -42,6 +42,13 @@ def commands_of_the_manual(cluster):
     return [yakt_command(*shlex.split(line)[1:]) for line in script.splitlines()]
 
 
+def make_leader(cluster, records, topic):
+    """Broker 11 would spread its deletions as the leader, if it still had its old replica."""
+    if cluster.ask(f"TOPIC SHOW {topic}").rows[0].pairs["leader"] != 11:
+        cluster.ask(f"PARTITION LEADER {topic}:0 to=11")
+    records.wait_for_leader(topic, 11)
+
+
 def test_the_partitions_that_are_moved_before_the_start_keep_their_records(kafka_tools, tmp_path, monkeypatch):
     with running_cluster([NEWEST] * 3, tmp_path, kafka_tools) as cluster, ExitStack() as stack:
         # The offline partitions come first in the plan, and are more than may move at a time.
@@ -99,8 +106,42 @@ def test_the_topics_that_fit_on_the_other_brokers_keep_their_records_also_after_
         returned = {row.pairs["topic"] for row in cluster.ask("PARTITION LIST broker=11").rows} & {*moved}
         assert returned
         for topic in returned:
-            if cluster.ask(f"TOPIC SHOW {topic}").rows[0].pairs["leader"] != 11:
-                cluster.ask(f"PARTITION LEADER {topic}:0 to=11")
-            records.wait_for_leader(topic, 11)
+            make_leader(cluster, records, topic)
         for topic in ("alone", *moved):
             assert records.read(topic) == records.acknowledged[topic]
+
+
+def test_a_lower_replication_factor_saves_the_topics_that_are_on_all_brokers(kafka_tools, tmp_path, monkeypatch):
+    run = partial(subprocess.run, cwd=tmp_path, check=True, timeout=WAIT_S)
+    with running_cluster([NEWEST] * 3, tmp_path, kafka_tools) as cluster, ExitStack() as stack:
+        cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
+        cluster.ask("TOPIC CREATE alone assignment=[[11]] config.retention.ms=-1")
+        cluster.ask("TOPIC CREATE ahead assignment=[[11,12,13]] config.retention.ms=-1 config.min.insync.replicas=1")
+        cluster.ask("TOPIC CREATE wide assignment=[[11,12,13]] config.min.insync.replicas=2")
+        records = Records(cluster)
+        records.produce("alone", "ahead", "wide")
+
+        # Only broker 11 gets the last records of `ahead`. For `wide`, broker 13 stays eligible.
+        cluster.terminate(12)
+        cluster.terminate(13)
+        records.produce("ahead")
+        run_once_with_a_tiny_retention(cluster, 11, "wide")
+        cluster.start(12, 13)
+        cluster.wait("TOPIC SHOW wide", lambda rows: {*rows[0]["isr"]} == {12, 13})
+
+        monkeypatch.setenv("YAKT_SERVER", str(cluster.processes.node(1).line_address))
+        [script] = manual.scripts("lost-records.md", "Too few other brokers")
+        run(["sh", "-ec", f'yakt() {{ {shlex.join(yakt_command())} "$@"; }}\n{script}'])
+        assert (tmp_path / "replicas-before.txt").read_text().count("replicas=[11,12,13]") == 2
+        _, apply = commands_of_the_manual(cluster)
+        reassignment = stack.enter_context(subprocess.Popen(apply, cwd=tmp_path))
+        stack.callback(reassignment.kill)
+        cluster.wait("PARTITION LIST broker=11", lambda rows: {row["topic"] for row in rows} == {"alone", "ahead"})
+        cluster.start(11)
+        assert reassignment.wait(WAIT_S) == 0
+
+        run(yakt_command("reassign", "plan", "back.json", "--replication", "3", "--topics", "ahead,wide"))
+        run([word.replace("drain.json", "back.json") for word in apply])
+        make_leader(cluster, records, "wide")
+        for topic, acknowledged in records.acknowledged.items():
+            assert records.read(topic) == acknowledged
