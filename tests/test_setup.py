@@ -48,15 +48,6 @@ def write_project(root: Path, *dependencies: str) -> None:
 
 
 @pytest.mark.slow
-def test_the_scripts_import_nothing_from_the_working_directory(clone: Path, tmp_path: Path) -> None:
-    (clone / "yakt" / "shell.py").write_text("print('the shell')\n")
-    for name in ("yakt", "venv", "pip"):
-        (tmp_path / f"{name}.py").write_text("raise SystemExit('imported from the working directory')\n")
-    assert run(clone / "tools" / "yakt", "a", cwd=tmp_path).stdout == f"{clone / '.venv'}|a\n"
-    assert run(clone / "tools" / "yakt-shell", cwd=tmp_path).stdout == "the shell\n"
-
-
-@pytest.mark.slow
 def test_the_scripts_run_the_checkout_in_a_venv_that_an_editor_has_made(clone: Path, tmp_path: Path) -> None:
     """As with uv, the venv has no pip."""
     run(sys.executable, "-m", "venv", "--without-pip", ".venv", cwd=clone)
@@ -88,11 +79,16 @@ def test_the_installer_keeps_the_python_of_a_venv_without_pip(tmp_path: Path) ->
 
 
 @pytest.mark.slow
-def test_first_use_and_warm_start(clone: Path, tmp_path: Path) -> None:
+def test_first_use_and_warm_start_import_nothing_from_the_working_directory(clone: Path, tmp_path: Path) -> None:
+    (clone / "yakt" / "shell.py").write_text("print('the shell')\n")
+    for name in ("yakt", "venv", "pip"):
+        (tmp_path / f"{name}.py").write_text("raise SystemExit('imported from the working directory')\n")
+
     first = run(clone / "tools" / "yakt", "a b", "c", cwd=tmp_path, PYTHONDONTWRITEBYTECODE="1")
     assert list(clone.glob("yakt/__pycache__/__main__.*.pyc")), "the set-up compiles the checkout"
     assert first.stdout == f"{clone / '.venv'}|a b|c\n", first.stderr
     assert all(line.startswith("yakt: ") for line in first.stderr.splitlines())
+    assert run(clone / "tools" / "yakt-shell", cwd=tmp_path).stdout == "the shell\n"
 
     (tmp_path / "link").symlink_to(clone / "tools" / "yakt")
     stamp = clone / ".venv" / "made-for-use.toml"

@@ -9,6 +9,7 @@ from yakt.net.certificates import principal_of, subject_of
 from yakt.ops.directory.logins import PRINCIPAL_RULES
 
 
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("rule", ["subject", "cn", "DEFAULT", PRINCIPAL_RULES])
 def test_different_names_give_one_principal_only_if_the_rule_says_so(rule):
     chance = random.Random(rule)

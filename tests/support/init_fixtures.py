@@ -7,6 +7,7 @@ from contextlib import chdir
 import pytest
 
 from tests.support.init_directories import ADMIN, CLUSTER, init, wait_until_a_new_ca_is_newer_than
+from tests.support.init_results import reuse_results
 from yakt.ops.directory.paths import RECORD, STEPS
 from yakt.ops.directory.reading import read
 from yakt.ops.init.running import saved_steps_of
@@ -27,6 +28,7 @@ def first_day(tmp_path_factory):
 @pytest.fixture
 def in_cluster(first_day, tmp_path, monkeypatch):
     """The working directory has a `cluster` with three nodes, three brokers and the application `shop`."""
+    reuse_results(monkeypatch)
     monkeypatch.chdir(tmp_path)
     copy_cluster(first_day)
 
