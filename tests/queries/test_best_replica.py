@@ -157,6 +157,14 @@ def test_a_broker_is_not_to_be_started_before_the_warning_about_a_power_loss(has
     assert "only then start broker 12" in brokers.explain()
 
 
+@pytest.mark.parametrize("has_elr", [False, True])
+def test_the_steps_after_a_power_loss_say_when_the_election_loses_more_than_it_saves(has_elr):
+    brokers = Brokers(has_elr)
+    brokers.create("11,12")
+    brokers.stop(11, 12)
+    assert re.search(r"\(3\) .* elect .* Skip step 3 .* alone in the ISR .*acks=1", brokers.explain())
+
+
 @pytest.mark.parametrize(("replicas", "stopped"), [("11", [11]), ("11,12", [11]), ("11,12", [11, 12])])
 def test_a_broker_whose_start_deletes_no_records_gets_no_warning(replicas, stopped):
     brokers = Brokers(has_elr=False)

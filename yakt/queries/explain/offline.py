@@ -221,7 +221,9 @@ def _after_power_loss(state: MetadataImage, context: ExplainContext, row: Partit
         f"If the machine of broker {last} has crashed or lost power, that broker may lack acknowledged records, and "
         f"the other replicas delete them when it leads. To keep them, (1) stop broker {last}, or leave it stopped; "
         f"(2) bring back {brokers(others)}; (3) if {row.name} stays offline, elect the best replica, which yakt "
-        f"explain names with --bootstrap-server; (4) only then start broker {last}."
+        f"explain names with --bootstrap-server; (4) only then start broker {last}. Skip step 3 if that broker had "
+        "been alone in the ISR for minutes before its crash, with acks=1 or min.insync.replicas=1, because the "
+        "election loses all records of that time."
     )
 
 
