@@ -140,7 +140,7 @@ EXAMPLES = {
     Loss.BACKLOG_AT_DEMOTE: (f"replicas=2: {CATCH_UP}, demote 12", "before it has caught up"),
     Loss.BACKLOG_AT_SIGN: (
         "replicas=2 auto_demotion=1: stop 12, slow 12, start 12, hide 11, wait 16",
-        "except in the elections",
+        "delays that follower's election",
     ),
     Loss.BACKLOG_OVERDUE: (f"replicas=2: {CATCH_UP}, delay 12, wait 72", "still behind after"),
     Loss.POWER: ("replicas=2 elr=1: kill 12, fence 12, power_off 11", "the leader loses power"),

@@ -58,7 +58,7 @@ AT_NODES = {
 }
 AT_BROKERS = {
     "whatif": Role("whatif.md", "needs Describe and DescribeConfigs on the cluster and on all topics", LOOK, LOOK),
-    "explain": Role("partitions.md", "give the user Read on the topic", LOOK, f"{LOOK},READ"),
+    "explain": Role("partitions.md", "also needs the permission Read on the topic", LOOK, f"{LOOK},READ"),
     "roll": Role("rolling-restart.md", "and Alter on the cluster for leader elections", f"{LOOK},ALTER", LOOK),
     "plan": Role("reassign.md", "the Describe permission on the cluster and on all topics", "DESCRIBE", "DESCRIBE"),
     "apply": Role(
