@@ -1,5 +1,6 @@
 """The manual's way from old copies back to the real disks, and its ways out after a copy over the old directories."""
 
+import json
 import shlex
 import shutil
 import subprocess
@@ -15,7 +16,7 @@ from tests.kafka.harness import Client
 from tests.kafka.requests import fetching
 from tests.ops.backup.commands import config_of, start, stop_all
 from tests.support import manual
-from tests.support.bad_days import has, health, write
+from tests.support.bad_days import ask_until, has, health, write
 from tests.support.cluster import leader_of, ok, steady
 from tests.support.polling import until
 from tests.support.sockets import free_ports
@@ -212,8 +213,25 @@ async def test_a_node_whose_real_directory_is_lost_votes_again_after_the_others_
         assert await machines.is_broker_served()
 
 
+async def start_beside_old_copies(machines, knows_other_leader):
+    """Start node 1. The copies use its epochs again, so it may know another leader of their current epoch."""
+    cluster = machines.cluster
+    file = machines.directories[0] / fmt.QUORUM_STATE
+    state = json.loads(file.read_text())
+    elected = {"epoch": 0}
+    while elected["epoch"] <= state["leaderEpoch"]:
+        elected = await ask_until(cluster.node(2), "QUORUM TRANSFER", lambda _: True)
+    if knows_other_leader:
+        [other] = {2, 3} - {elected["leader"]}
+        file.write_text(json.dumps({**state, "leaderEpoch": elected["epoch"], "leaderId": other}))
+    await start(cluster, 1)
+
+
 @pytest.mark.before_release
-async def test_a_node_that_has_refused_to_follow_the_old_copies_keeps_its_directory_and_serves_the_broker(tmp_path):
+@pytest.mark.parametrize("knows_other_leader", [False, True])
+async def test_a_node_that_has_refused_to_follow_the_old_copies_keeps_its_directory_and_serves_the_broker(
+    tmp_path, knows_other_leader
+):
     async with with_old_copies(tmp_path) as machines:
         cluster = machines.cluster
         for data in machines.directories[1:]:
@@ -222,7 +240,10 @@ async def test_a_node_that_has_refused_to_follow_the_old_copies_keeps_its_direct
         await start(cluster, 2, 3)
         await write(cluster.node(2), "wrong")
         assert not await machines.is_broker_served(asked=2)
-        await start(cluster, 1)
+        await start_beside_old_copies(machines, knows_other_leader)
+        if knows_other_leader:
+            await until(lambda: "code=election_pending" in cluster.node(1).log_path.read_text())
+            await ok(cluster.node(2), "QUORUM TRANSFER")
         await reason_with(cluster.node(1), "leader_lacks_records")
 
         await machines.follow(BRING_BACK, lacking=(2, 3))
