@@ -78,7 +78,7 @@ def restart(node, release, min_isr):
     node.boot()
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
 @pytest.mark.parametrize("kraft_version", [0, 1])
 @pytest.mark.parametrize("all_crash", [False, True], ids=["failover", "power failure"])
 def test_an_interrupted_bootstrap_leaves_all_records_of_one_leader(kraft_version, all_crash):

@@ -198,6 +198,7 @@ async def test_requests_that_wait_to_be_read_count_as_a_backlog(server, slow_res
     assert max(oldest) > len(clients) * RESPONSE_S / 4
 
 
+@pytest.mark.slow
 async def test_the_slice_grows_while_brokers_are_late(server, slow_responses, autojump_clock):
     """Other work takes 80 ms of each pass. With a fixed slice, the last broker would wait for 2 s and give up."""
 

@@ -247,7 +247,7 @@ async def kept_offsets(config, log):
     return scene.visible()
 
 
-@pytest.mark.slow_variants(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 async def test_a_loss_is_reported_exactly_if_brokers_delete_more(seed):
     chance = random.Random(seed)

@@ -118,6 +118,7 @@ async def test_concurrent_queries_of_whole_past_states_use_less_memory_than_one_
     assert peak < 20_000 * 200, "a plain image takes 400 bytes for each partition, and reading a snapshot 2 MB"
 
 
+@pytest.mark.slow
 async def test_a_slow_watcher_does_not_keep_a_whole_past_state_in_memory(client, monkeypatch):
     monkeypatch.setattr(history, "PIECE_CHANGES", 1)
     await client.say("TOPIC CREATE t partitions=3")

@@ -63,7 +63,7 @@ def outcome(seed):
     return scrubbed, read, scanned, refusal, node.repair.remains, node.outcome.fetched_records, node.disk.contents()
 
 
-@pytest.mark.slow_variants(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(4))
 def test_damage_in_each_byte_of_a_no_op_is_reported_and_repaired_as_without_runs(first):
     for seed in range(first, SIZE + 12, 4):

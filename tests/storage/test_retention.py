@@ -37,7 +37,7 @@ def add_snapshots(store, count, record_bytes=10, step_ms=0):
     return ids
 
 
-@pytest.mark.slow_variants(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("partitions", [60_000, 1_000_000])
 def test_a_quiet_cluster_keeps_seven_days_by_default(partitions):
     for days, used in list(run_quietly(partitions, 10, limits_of()))[7 * 24 :]:

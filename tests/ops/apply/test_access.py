@@ -32,7 +32,7 @@ def is_silent(said):
     return not re.search("lock|unknown", said)
 
 
-@pytest.mark.slow_variants(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("edit", "words", "setting"),
     [

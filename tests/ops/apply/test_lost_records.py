@@ -55,7 +55,7 @@ SLIPS = [
 ]
 
 
-@pytest.mark.slow_variants(quick=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "new", "setting", "words"), SLIPS)
 def test_a_slip_changes_no_server_until_its_setting_is_accepted(hosts, edited, old, new, setting, words):
     edited(old, new)

@@ -105,8 +105,8 @@ def run_with_faults(world, directory, chance):
 @pytest.mark.parametrize(
     "seeds",
     [
-        range(8),
-        pytest.param(range(8, 50), marks=pytest.mark.slow),
+        range(3),
+        pytest.param(range(3, 50), marks=pytest.mark.slow),
         pytest.param(range(50, 600), marks=pytest.mark.before_release),
     ],
     ids=str,

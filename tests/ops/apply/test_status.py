@@ -18,7 +18,7 @@ from yakt.ops.apply.ports import NotYetError, StoppedError
 MATCH = "All hosts match the directory."
 
 
-@pytest.mark.slow_variants
+@pytest.mark.slow
 @pytest.mark.parametrize("option", ["--yes", "--dry-run"])
 def test_a_disabled_service_is_not_known_to_match(goal, hosts, nodes, option):
     assert yakt(f"apply cluster {option}").endswith(MATCH)

@@ -36,6 +36,7 @@ def cluster_ids(count):
     return AWKWARD + ["".join(chance.choices(pieces, k=chance.randint(1, 6)))[:255] for _ in range(count)]
 
 
+@pytest.mark.slow
 def test_the_files_of_a_migrated_node_keep_any_id(machine):
     for cluster_id in cluster_ids(15):
         Path("data/meta.properties").write_bytes(format_meta_properties(MetaProperties(cluster_id, 1, None)))

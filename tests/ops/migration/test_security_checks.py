@@ -93,6 +93,7 @@ ssl\.\w+\.password | sasl\.(kerberos|oauthbearer)\..* | delegation\..*\.ms | sec
 """
 
 
+@pytest.mark.slow
 def test_every_security_property_of_kafka_is_classified(machine, stores):
     def is_obstacle(key, value):
         Path("other").write_text(f"{text}{key}={value}\n")
