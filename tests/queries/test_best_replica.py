@@ -163,6 +163,7 @@ def test_the_steps_after_a_power_loss_say_when_the_election_loses_more_than_it_s
     brokers.create("11,12")
     brokers.stop(11, 12)
     assert re.search(r"\(3\) .* elect .* Skip step 3 .* alone in the ISR .*acks=1", brokers.explain())
+    assert "Elect anyway if earlier acks=all records" in brokers.explain()
 
 
 @pytest.mark.parametrize(("replicas", "stopped"), [("11", [11]), ("11,12", [11]), ("11,12", [11, 12])])

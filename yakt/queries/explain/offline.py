@@ -223,7 +223,7 @@ def _after_power_loss(state: MetadataImage, context: ExplainContext, row: Partit
         f"(2) bring back {brokers(others)}; (3) if {row.name} stays offline, elect the best replica, which yakt "
         f"explain names with --bootstrap-server; (4) only then start broker {last}. Skip step 3 if that broker had "
         "been alone in the ISR for minutes before its crash, with acks=1 or min.insync.replicas=1, because the "
-        "election loses all records of that time."
+        "election loses all records of that time. Elect anyway if earlier acks=all records matter more."
     )
 
 
