@@ -61,6 +61,10 @@ def test_the_printed_commands_end_every_risk_of_topics_while_writes_go_on(kafka,
     assert not problems(check(*brokers))
 
 
+def test_simulated_brokers_are_not_suspected_of_bugs_of_kafka(kafka):
+    assert {"skipped_markers", "retention_can_reset"}.isdisjoint(check("--bootstrap-server", kafka.bootstrap_servers))
+
+
 def test_brokers_are_asked_for_the_features_that_can_be_off(kafka):
     kafka.client.ask_line("FEATURE SET group.version=0 downgrade=safe")
     findings = eventually(lambda: check("--bootstrap-server", kafka.bootstrap_servers).get("features_off"))

@@ -12,12 +12,17 @@ from yakt.metadata.records import BrokerFeature, ControllerFeature
 METADATA_VERSION = "metadata.version"
 KRAFT_VERSION = "kraft.version"
 ELR_VERSION = "eligible.leader.replicas.version"
+TRANSACTION_VERSION = "transaction.version"
 METADATA_LEVEL = 21
 """The metadata.version of a new cluster: the highest that Kafka 3.9 supports."""
 CONTROLLED_SHUTDOWN_LEVEL, MIGRATION_LEVEL, DIRECTORIES_LEVEL = 7, 8, 17
 """Each of these levels adds a field to broker records. The last also adds one to partition records."""
+KAFKA_3_9_LEVEL = 21
+"""The first metadata.version that no release before Kafka 3.9 supports."""
 ELR_LEVEL = 23
 """From this metadata.version on, the records of partitions have eligible leader replicas (KIP-966)."""
+KAFKA_4_2_LEVEL = 28
+"""The first metadata.version that no release before Kafka 4.2 supports."""
 CORDONED_LEVEL = 30
 """From this metadata.version on, the records of brokers have cordoned log directories (KIP-1066)."""
 KAFKA_4_4_LEVEL = 31

@@ -17,6 +17,8 @@ CLUSTER_AUTHORIZATION_FAILED = 31
 
 
 class Links:
+    api_versions_version = 4
+
     def __init__(self, certificate=None, error_code=0, key="log.retention.ms", total_bytes=100):
         self._certificate = certificate
         self._error_code = error_code
@@ -30,6 +32,9 @@ class Links:
             return configs.DescribeConfigsResponse(results=(result,))
         directory = replicas.DescribeLogDirsResult(log_dir="/data", total_bytes=self._total_bytes, usable_bytes=90)
         return replicas.DescribeLogDirsResponse(results=(directory,))
+
+    def version_at(self, address, api):
+        return self.api_versions_version
 
     def certificate_at(self, address):
         if isinstance(self._certificate, Exception):
@@ -56,6 +61,13 @@ async def test_the_certificate_is_checked_without_the_permission_to_read_setting
 async def test_what_a_broker_leaves_out_of_its_response_is_a_doubt(links, unknown):
     [doubt] = (await inspect_brokers(links, BROKERS, 3)).doubts
     assert f"broker 11 does not report {unknown}" in doubt.text
+
+
+@pytest.mark.parametrize(("version", "is_new"), [(3, False), (4, True)])
+async def test_the_release_is_known_without_the_permission_to_read_settings(version, is_new):
+    links = Links(error_code=CLUSTER_AUTHORIZATION_FAILED)
+    links.api_versions_version = version
+    assert (await inspect_brokers(links, BROKERS, 3)).has_apis_of_3_9 == {11: is_new}
 
 
 def test_a_broker_that_is_fenced_or_silent_is_not_waited_for_again():

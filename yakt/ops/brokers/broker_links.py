@@ -121,6 +121,10 @@ class BrokerLinks:
         """The validity of the certificate of a broker that has just answered. None without TLS."""
         return self._connections[address].certificate_validity()
 
+    def version_at(self, address: Address, api: Api) -> int:
+        """The version of an API that was agreed with a broker that has just answered."""
+        return self._connections[address].version_of(api)
+
     def close(self) -> None:
         """End all connections."""
         while self._connections:

@@ -21,7 +21,7 @@ from yakt.kafka.messages.topics import OngoingPartitionReassignment
 from yakt.metadata import records as r
 from yakt.metadata.certificates import Validity
 from yakt.metadata.directories import LOST, MIGRATING, directory_of_broker
-from yakt.metadata.features import KRAFT_VERSION
+from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
@@ -112,6 +112,12 @@ class Description(msgspec.Struct, frozen=True, kw_only=True):
         return [text] if CONFLUENT_METADATA_VERSION in self.features else []
 
     @property
+    def has_kraft(self) -> bool:
+        """False in ZooKeeper mode."""
+        has_level = METADATA_VERSION in self.features or CONFLUENT_METADATA_VERSION in self.features
+        return has_level or self.quorum is not None
+
+    @property
     def has_topic_ids(self) -> bool:
         """False for older clusters in ZooKeeper mode, whose topics get placeholders in the image."""
         return all(topic.topic_id != ZERO_UUID for topic in self.topics)
@@ -123,6 +129,8 @@ class Inspection(msgspec.Struct, kw_only=True):
     configs: dict[int, dict[str, EffectiveConfig]] = {}
     overridden: dict[int, dict[str, str]] = {}
     """The properties of a broker's file that stored configs override."""
+    has_apis_of_3_9: dict[int, bool] = {}
+    """Whether a broker runs Kafka 3.9 or later. Unlike feature levels, its APIs also show that in ZooKeeper mode."""
     node_copies: dict[int, dict[str, str]] = {}
     """The retentions in `broker_properties`, by the ids of the nodes that have told them."""
     log_dirs: dict[int, list[LogDir]] = {}

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 
 from yakt.image.effective_configs import ConfigSource, EffectiveConfig
 from yakt.kafka import apis
-from yakt.kafka.client import KafkaRefusalError
+from yakt.kafka.client import ALL_FEATURES_VERSION, KafkaRefusalError
 from yakt.kafka.messages import configs, replicas
 from yakt.metadata.retention import RETENTION_MS
 from yakt.metadata.rows import BROKER_CONFIG
@@ -71,6 +71,8 @@ class _Inspector:
         request = configs.DescribeConfigsRequest((resource,), include_synonyms=True)
         response = await ask_briefly(self._links, address, apis.DESCRIBE_CONFIGS, request)
         self._read_certificate(broker_id, address)
+        version = self._links.version_at(address, apis.API_VERSIONS)
+        self.found.has_apis_of_3_9[broker_id] = version >= ALL_FEATURES_VERSION
 
         reported = {}
         overridden: dict[str, str] = {}

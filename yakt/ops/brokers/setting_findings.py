@@ -11,7 +11,7 @@ from yakt.metadata.config_keys import LONG_MAX
 from yakt.metadata.entities import Entity
 from yakt.metadata.findings import Finding, Note, Risk
 from yakt.metadata.printable import printable
-from yakt.metadata.retention import OFFSETS_RETENTION, PROPERTIES_OF, Loss, losses_of_defaults
+from yakt.metadata.retention import OFFSETS_RETENTION, PROPERTIES_OF, RETENTION_MS, Loss, losses_of_defaults
 from yakt.net.chain import format_time
 from yakt.ops.brokers.defaults import (
     TIMESTAMP_BOUNDS,
@@ -22,9 +22,10 @@ from yakt.ops.brokers.defaults import (
     safest_value,
 )
 from yakt.ops.brokers.description import AUTHORIZER, Inspection
-from yakt.queries.check.advice import ALL_BROKERS, set_config
+from yakt.queries.check.advice import ALL_BROKERS, NO_STORED_DEFAULTS, may_store_default, set_config
 from yakt.queries.check.brokers import brokers_have
 from yakt.queries.check.facts import Facts
+from yakt.queries.check.retention_reset import deletes_backlog, exposed_retentions
 
 _TOPIC_KEYS = {broker_key: topic_key for topic_key, broker_key in BROKER_SYNONYMS.items()}
 
@@ -56,15 +57,17 @@ def _different_defaults(inspection: Inspection, facts: Facts, named_max: int) ->
                 f"No value of {key} suits every topic: set {_TOPIC_KEYS[key]} on each topic first, and then give all "
                 "brokers the same default."
             )
-        elif key == OFFSETS_RETENTION.key:
-            advice.append(f"Set {key}={safest} in the brokers' files, and restart them one at a time.")
         elif key in TIMESTAMP_BOUNDS and safest == LONG_MAX and _has_timestamp_difference(inspection):
             advice.append(
                 f"No stored value lifts the limit of {TIMESTAMP_DIFFERENCE}: delete that property from the brokers' "
                 "configs and files, restart those brokers one at a time, and check again."
             )
+        elif not _may_store(facts, key, safest):
+            advice.append(f"Set {key}={safest} in the brokers' files, and restart them one at a time.")
         else:
             commands += [set_config(facts, owner, key, safest) for owner in _owners(inspection, facts, key, deviating)]
+    if advice and not facts.has_only_new_brokers:
+        advice.append(NO_STORED_DEFAULTS)
     if commands:
         # A starting broker schedules its first deletion, after log.initial.task.delay.ms, before it applies the
         # stored configs. So this advice must precede any that restarts a broker.
@@ -85,6 +88,15 @@ def _different_defaults(inspection: Inspection, facts: Facts, named_max: int) ->
         len(affected),
         sorted(affected),
     )
+
+
+def _may_store(facts: Facts, key: str, value: Value) -> bool:
+    """Whether a command can store this default, and is known to delete no records by that."""
+    if key == OFFSETS_RETENTION.key:
+        return False  # This is no dynamic config.
+    if key == RETENTION_MS.key and exposed_retentions(facts):
+        return not deletes_backlog(int(value))
+    return may_store_default(facts, key)
 
 
 def _disputed_defaults(inspection: Inspection) -> dict[str, dict[int, Value]]:
@@ -111,10 +123,13 @@ def _owners(inspection: Inspection, facts: Facts, key: str, deviating: list[int]
         # A cluster default would also override the file of a broker that has not answered, and may keep even more.
         return [Entity("broker", str(broker_id)) for broker_id in deviating]
 
+    # The commands for a retention that can reset come earlier, and give these brokers values of their own.
+    cured = exposed_retentions(facts) if key == RETENTION_MS.key else {}
     owners = [ALL_BROKERS]
     for broker_id in deviating:
         config = inspection.configs[broker_id].get(key)
-        if config is not None and config.source == ConfigSource.BROKER:
+        has_own_value = config is not None and config.source == ConfigSource.BROKER
+        if has_own_value or broker_id in cured:
             owners.append(Entity("broker", str(broker_id)))
     return owners
 
@@ -160,9 +175,14 @@ def _overridden_files(inspection: Inspection, facts: Facts, named_max: int) -> I
         if safest is None:
             advice.append(f"No value of {key} suits every topic: set {_TOPIC_KEYS[key]} on each topic first.")
             continue
+        if not may_store_default(facts, key):
+            advice.append(f"If the files are right, set {_TOPIC_KEYS[key]}={safest} on each topic that has no value.")
+            continue
         for broker_id in losses:
             is_own = inspection.configs[broker_id][key].source == ConfigSource.BROKER
             commands.append(set_config(facts, Entity("broker", str(broker_id)) if is_own else ALL_BROKERS, key, safest))
+    if advice and not facts.has_only_new_brokers:
+        advice.append(NO_STORED_DEFAULTS)
     if commands:
         advice.insert(
             0, "If the files are right, the commands store the values that keep the most, which takes more disk space."

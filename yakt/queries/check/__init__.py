@@ -5,7 +5,8 @@ of those: see `facts.Facts`. Each subject has a module that turns both into find
 module says so with an `Unchecked` finding, and assumes no default.
 
 People paste the advised commands into running clusters, all at once and from the top. So no command may stop writes,
-or undo the command of another finding.
+or undo the command of another finding. Nor may it set off a bug of the cluster's release: `retention_reset` and
+`outages` describe two such dangers.
 """
 
 from collections.abc import Iterator, Sequence
@@ -14,7 +15,7 @@ from yakt.image.state import State
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.findings import CODES, Finding, Note, Risk, Unchecked
 from yakt.metadata.queries import CheckCluster
-from yakt.queries.check import brokers, features, health, nodes
+from yakt.queries.check import brokers, features, health, nodes, outages, retention_reset
 from yakt.queries.check.access import AccessSurvey
 from yakt.queries.check.facts import Facts
 from yakt.queries.check.topic_findings import TopicFindings
@@ -43,7 +44,7 @@ class Check:
         """The findings, the worst first, and the verdict. `further` are those that only the caller can make."""
         ignore = self._question.ignore
         found = sorted([*self._findings(), *further], key=lambda finding: CODES.index(finding.code))
-        shown = [finding for finding in found if finding.code not in ignore]
+        shown = [outages.guarded(finding, self._survey, self._facts) for finding in found if finding.code not in ignore]
 
         risks = [finding.code.value for finding in shown if isinstance(finding.code, Risk)]
         unchecked = [finding.code.value for finding in shown if isinstance(finding.code, Unchecked)]
@@ -68,6 +69,7 @@ class Check:
 
         if facts.sees_cluster:
             yield from brokers.findings(state, facts)
+            yield from retention_reset.findings(state, facts)
         if facts.sees_cluster and facts.is_at_node:
             yield from nodes.findings(state, facts)
             yield from health.findings(facts)

@@ -4,21 +4,21 @@ from collections.abc import Iterator, Mapping
 
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.state import State
-from yakt.metadata.features import ELR_VERSION, METADATA_VERSION
+from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, TRANSACTION_VERSION
 from yakt.metadata.findings import Finding, Risk
 from yakt.metadata.kafka_releases import KafkaRelease
 from yakt.metadata.recommended import MIN_ISR
 from yakt.metadata.rows import BROKER_CONFIG
-from yakt.queries.check.advice import ALL_BROKERS, set_config, set_features
+from yakt.queries.check.advice import ALL_BROKERS, may_store_default, set_config, set_features
 from yakt.queries.check.facts import Facts
 from yakt.queries.check.topics import TopicSurvey, min_isr_in_log
 from yakt.queries.newer_features import newer_levels
 
-_TRANSACTION_VERSION = "transaction.version"
-
 
 def findings(survey: TopicSurvey, facts: Facts, *, is_min_isr_raised: bool) -> Iterator[Finding]:
     """`is_min_isr_raised` says that another finding advises the recommended min ISR for the whole cluster."""
+    if not facts.has_kraft:
+        return
     state = survey.state
     supported = [broker.features for broker in facts.brokers.values() if broker.features is not None]
     if len(supported) < len(facts.brokers):
@@ -30,17 +30,17 @@ def findings(survey: TopicSurvey, facts: Facts, *, is_min_isr_raised: bool) -> I
     advised = {name: min(level, possible.get(name, 0)) for name, level in release.levels.items()}
     levels = {name: level for name, level in advised.items() if level > _level_of(state, name)}
 
-    if _TRANSACTION_VERSION in levels:
+    if TRANSACTION_VERSION in levels:
         yield Finding(
             Risk.TRANSACTIONS_UNPROTECTED,
             "Transactions lack the protection of KIP-890.",
             "A delayed commit can end the next transaction, and expose aborted records.",
             "Raise the level, which needs brokers and producers of Kafka 4.0 or later to take effect.",
-            [set_features(facts, {_TRANSACTION_VERSION: levels[_TRANSACTION_VERSION]})],
+            [set_features(facts, {TRANSACTION_VERSION: levels[TRANSACTION_VERSION]})],
         )
     if ELR_VERSION in levels:
         yield _elr_off(survey, facts, levels, MIN_ISR if is_min_isr_raised else 1)
-    if others := {name: level for name, level in levels.items() if name not in (_TRANSACTION_VERSION, ELR_VERSION)}:
+    if others := {name: level for name, level in levels.items() if name not in (TRANSACTION_VERSION, ELR_VERSION)}:
         yield Finding(
             Risk.FEATURES_OFF,
             "Features are below the levels of the brokers' release.",
@@ -68,7 +68,7 @@ def _elr_off(survey: TopicSurvey, facts: Facts, levels: Mapping[str, int], least
         min_isr_in_log(state, BROKER_CONFIG, str(broker)) or default or facts.min_isr_in_file(broker)
         for broker in facts.brokers
     ]
-    if not facts.sees_settings:
+    if not facts.sees_settings or not may_store_default(facts, MIN_INSYNC_REPLICAS):
         advice = "For the commands, check again as a user who may describe the configs."
         return Finding(Risk.ELR_OFF, problem, consequence, advice)
     if None in in_use:

@@ -3,12 +3,22 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 
+from yakt.controller import eligible_leaders
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION
 from yakt.metadata.entities import Entity
+from yakt.metadata.features import KAFKA_4_2_LEVEL
 from yakt.metadata.findings import Code, Finding, Risk, Unchecked
 from yakt.metadata.recommended import MIN_ISR, REPLICAS
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
-from yakt.queries.check.advice import ALL_BROKERS, THROTTLE, needs_command_config, reassign, set_config
+from yakt.queries.check.advice import (
+    ALL_BROKERS,
+    NO_STORED_DEFAULTS,
+    THROTTLE,
+    may_store_default,
+    needs_command_config,
+    reassign,
+    set_config,
+)
 from yakt.queries.check.facts import Facts, wanted_replicas
 from yakt.queries.check.topics import Example, TopicSurvey, min_isr_in_log
 
@@ -72,6 +82,8 @@ class TopicFindings:
         survey, state, facts = self._survey, self._state, self._facts
         if Risk.MIN_ISR_ONE not in survey.tallies or survey.needs_default_min_isr_one or not survey.knows_all:
             return False
+        if self._danger_of_default_min_isr() is not None:
+            return False
 
         # A broker's dynamic value would override the new default, and a higher value in a file would be lowered.
         brokers = state.broker_ids()
@@ -79,6 +91,22 @@ class TopicFindings:
             return False
         default = min_isr_in_log(state, BROKER_CONFIG, "")
         return {default or facts.min_isr_in_file(broker) for broker in brokers} == {1}
+
+    def _danger_of_default_min_isr(self) -> str | None:
+        """The warning, if storing a min ISR for the whole cluster can set off a bug of Kafka."""
+        facts = self._facts
+        if not may_store_default(facts, MIN_INSYNC_REPLICAS):
+            return NO_STORED_DEFAULTS
+
+        # Kafka's controllers then write a ClearElrRecord for all topics. Before 4.2, a server cannot replay that record
+        # together with the creation and the deletion of a topic. Only the level shows the controllers' release.
+        clears_all_topics = not facts.is_at_node and eligible_leaders.is_enabled(self._state)
+        if clears_all_topics and facts.metadata_version < KAFKA_4_2_LEVEL:
+            return (
+                "Do not change the cluster's default before all servers run Kafka 4.2. An older server can then fail "
+                "to load the metadata at its next start (KAFKA-19497)."
+            )
+        return None
 
     def _raise_min_isr(self, examples: Sequence[Example]) -> _Remedy:
         commands = []
@@ -94,15 +122,22 @@ class TopicFindings:
                 f" There is no command yet for a topic with fewer than {MIN_ISR} replicas in sync, because the change"
                 " would stop its writes. Check again when its replicas have caught up."
             )
+        if danger := self._danger_of_default_min_isr():
+            advice += f" Create future topics of {REPLICAS} replicas with {MIN_INSYNC_REPLICAS}={MIN_ISR} too. {danger}"
         return advice, commands
 
     def _add_replicas(self, risk: Risk, examples: Sequence[Example], wanted: int) -> _Remedy:
         if len(self._state.broker_ids()) < wanted:
             return f"Add brokers until there are {wanted}, and check again.", []
+        if sum(not broker.fenced for broker in self._state.brokers.rows()) < wanted:
+            return f"Adding replicas needs {wanted} running brokers. Start those that are down, and check again.", []
 
         return self._reassign(risk, "Add replicas", f"--replication {wanted}", examples)
 
     def _reassign(self, risk: Risk, action: str, goal: str, examples: Sequence[Example]) -> _Remedy:
+        if any(example.smallest_isr == 0 for example in examples):
+            return "Replicas cannot be copied from an offline partition. Check again when it has a leader.", []
+
         advice = f"{action}. The commands limit the copying to {THROTTLE}/s, which you can change."
         if needs_command_config(self._state, self._facts):
             advice += (
@@ -134,13 +169,16 @@ class TopicFindings:
         return advice.strip(), commands
 
     def _forbid_unclean_elections(self, examples: Sequence[Example]) -> _Remedy:
+        advice = "Turn unclean leader elections off."
         commands = []
-        if self._facts.sees_settings:
-            defaults = self._survey.unclean_defaults
+        defaults = self._survey.unclean_defaults
+        if self._facts.sees_settings and defaults and not may_store_default(self._facts, UNCLEAN_ELECTION):
+            advice += f" For future topics, set {UNCLEAN_ELECTION}=false in the servers' files. {NO_STORED_DEFAULTS}"
+        elif self._facts.sees_settings:
             commands += [set_config(self._facts, entity, UNCLEAN_ELECTION, "false") for entity in defaults]
             examples = [example for example in examples if self._has_own(example, UNCLEAN_ELECTION)]
         commands += [self._set(example, UNCLEAN_ELECTION, "false") for example in examples]
-        return "Turn unclean leader elections off.", commands
+        return advice, commands
 
     def _has_own(self, example: Example, key: str) -> bool:
         return self._state.config(TOPIC_CONFIG, example.topic, key) is not None

@@ -12,6 +12,7 @@ from yakt.metadata import recommended
 from yakt.metadata.entities import Entity
 from yakt.metadata.findings import Code, Risk, Unchecked
 from yakt.metadata.permissions import on_topic
+from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.queries.check.advice import ALL_BROKERS
 from yakt.queries.check.facts import Facts, wanted_replicas
@@ -24,7 +25,8 @@ _VERDICTS_MAX = 10_000
 class Example(NamedTuple):
     """A topic, with the replication factor and the highest min ISR of its smallest partition that has a risk.
 
-    `min_isr` is None if it is unknown. `smallest_isr` is the size of the topic's smallest ISR.
+    `min_isr` is None if it is unknown. `smallest_isr` is the size of the topic's smallest ISR, and 0 if a partition
+    has no leader.
     """
 
     topic: str
@@ -63,6 +65,8 @@ class TopicSurvey:
         self.state = state
         self.tallies = defaultdict[Code, Tally](Tally)
         self.has_hidden_topics = False
+        self.has_outage = False
+        """Whether a partition is offline, or is under min ISR and so has eligible leader replicas."""
         self.needs_default_min_isr_one = False
         """Whether a topic that inherits its min ISR has too few replicas, or too few in sync, for a higher one."""
         self.incomplete_isr_sizes: set[int] = set()
@@ -118,7 +122,10 @@ class TopicSurvey:
                 is_moving = row.adding or row.removing
                 replicas = row.replicas if is_moving else tuple(map(self._stand_ins.get, row.replicas, row.replicas))
                 verdicts[self._judge(replicas, row.adding, row.removing, own_min_isr)] = None
-                isr_sizes.add(len(row.isr))
+                is_offline = row.leader == NO_LEADER
+                isr_sizes.add(0 if is_offline else len(row.isr))
+                if is_offline or row.elr:
+                    self.has_outage = True
                 if own_min_isr is None and len(row.isr) < len(row.replicas):
                     self.incomplete_isr_sizes.add(len(row.isr))
             yield
