@@ -241,9 +241,6 @@ async def test_a_node_that_has_refused_to_follow_the_old_copies_keeps_its_direct
         await write(cluster.node(2), "wrong")
         assert not await machines.is_broker_served(asked=2)
         await start_beside_old_copies(machines, knows_other_leader)
-        if knows_other_leader:
-            await until(lambda: "code=election_pending" in cluster.node(1).log_path.read_text())
-            await ok(cluster.node(2), "QUORUM TRANSFER")
         await reason_with(cluster.node(1), "leader_lacks_records")
 
         await machines.follow(BRING_BACK, lacking=(2, 3))

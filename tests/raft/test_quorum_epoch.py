@@ -2,21 +2,26 @@
 
 import pytest
 
-from tests.raft.replica import Replica
-from yakt.ids import Epoch, NodeId
-from yakt.raft.core import ElectionState
+from tests.raft.replica import Replica, key
+from yakt.ids import Epoch, NodeId, OffsetAndEpoch
+from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState
 from yakt.raft.effects import Send
-from yakt.raft.events import LinkOpened, ShutdownRequested
+from yakt.raft.events import LinkOpened, PeerMet, ShutdownRequested
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     EndQuorumEpochRequest,
     Error,
     FetchRequest,
     FetchResponse,
+    PeerState,
     QuorumEpochResponse,
     VoteRequest,
 )
+from yakt.raft.quorum import EPOCH_MAX
 from yakt.raft.quorum_epoch import successor_backoff
+
+OURS = b"our own lineage."
+LOG = LogState(end_offset=3, epochs=(OffsetAndEpoch(1, 0),), lineage_id=OURS)
 
 
 @pytest.mark.parametrize(
@@ -85,6 +90,74 @@ def test_a_second_leader_of_one_epoch_is_refused() -> None:
     replica.receive(NodeId(2), BeginQuorumEpochRequest(epoch=Epoch(4), leader_id=NodeId(2)))
     assert replica.sent(QuorumEpochResponse) == QuorumEpochResponse(error=Error.INVALID_REQUEST, leader_id=3, epoch=4)
     assert replica.core.leader_id == 3
+
+
+def follower_of_3(epoch=4, log=LOG):
+    return Replica.make(election=ElectionState(epoch, 3), log=log)
+
+
+def leaves_its_epoch(replica, sender=2, disk="a", lineage=OURS, **fields):
+    """Whether the replica enters another epoch when `sender` announces itself as the leader of the current one."""
+    epoch = replica.core.epoch
+    replica.step(PeerMet(key(sender, disk), (), KRAFT_VERSIONS, standing=PeerState(lineage, (1, 2, 3), -1)))
+    replica.receive(sender, BeginQuorumEpochRequest(**{"epoch": epoch, "leader_id": sender, **fields}))
+    return replica.core.epoch != epoch
+
+
+@pytest.mark.parametrize("voter", [None, key(1)])
+def test_a_voter_without_a_leader_ends_an_epoch_that_has_a_second_leader(voter):
+    replica = follower_of_3()
+    assert leaves_its_epoch(replica, voter=voter)
+    assert replica.sent(QuorumEpochResponse) == QuorumEpochResponse(
+        error=Error.FENCED_LEADER_EPOCH, leader_id=None, epoch=5
+    )
+
+
+@pytest.mark.parametrize(
+    "claim",
+    [
+        {"sender": 3},
+        {"sender": 4},
+        {"epoch": 3},
+        {"disk": "b"},
+        {"lineage": b"another lineage."},
+        {"lineage": None},
+        {"cluster_id": "another"},
+        {"voter": key(1, "b")},
+    ],
+    ids=str,
+)
+def test_only_a_second_leader_among_the_voters_of_this_lineage_ends_an_epoch(claim):
+    assert not leaves_its_epoch(follower_of_3(), **claim)
+
+
+def test_a_claim_on_behalf_of_another_voter_ends_no_epoch():
+    replica = follower_of_3()
+    replica.step(PeerMet(key(2), (), KRAFT_VERSIONS, standing=PeerState(OURS, (1, 2, 3), -1)))
+    assert not leaves_its_epoch(replica, sender=4, leader_id=2)
+
+
+def test_a_second_leader_does_not_disturb_a_leader_or_a_follower_that_hears_it():
+    follower = follower_of_3()
+    follower.receive(3, FetchResponse(leader_id=3, epoch=4), follower.correlation(FetchRequest, 3))
+    assert not leaves_its_epoch(follower)
+
+    leader = follower_of_3()
+    leader.lead()
+    assert not leaves_its_epoch(leader)
+
+
+def test_an_observer_or_a_node_without_a_log_deposes_no_second_leader():
+    assert not leaves_its_epoch(follower_of_3(log=LogState(lineage_id=OURS)))
+
+    observer = follower_of_3()
+    observer.step(LinkOpened(3, recognized_as_voter=False))
+    assert not leaves_its_epoch(observer)
+
+
+def test_a_second_leader_is_deposed_only_if_an_epoch_is_left_for_an_election():
+    assert leaves_its_epoch(follower_of_3(EPOCH_MAX - 2))
+    assert not leaves_its_epoch(follower_of_3(EPOCH_MAX - 1))
 
 
 def test_the_first_preferred_successor_stands_at_once_and_the_others_later() -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from yakt.ids import Instant, NodeId
+from yakt.ids import Epoch, Instant, NodeId
 from yakt.raft import transitions
 from yakt.raft.effects import Effects, Send
 from yakt.raft.events import Source
@@ -59,11 +59,34 @@ def _check(quorum: Quorum, source: Source, request: BeginQuorumEpochRequest | En
         return Error.INVALID_REQUEST
     if request.epoch < quorum.epoch:
         return Error.FENCED_LEADER_EPOCH
-    if request.epoch == quorum.epoch and quorum.election.leader_id not in (None, request.leader_id):
-        return Error.INVALID_REQUEST  # A second leader of this epoch can only be of another lineage.
+    if _is_second_leader(quorum, request):
+        return Error.INVALID_REQUEST
     if not quorum.voters.is_in_log and request.leader_id not in quorum.reachable:
         return Error.INVALID_REQUEST
     return Error.NONE
+
+
+def _is_second_leader(quorum: Quorum, request: BeginQuorumEpochRequest | EndQuorumEpochRequest) -> bool:
+    """Whether this node knows another leader of the request's epoch. That takes another lineage, or a rollback."""
+    return request.epoch == quorum.epoch and quorum.election.leader_id not in (None, request.leader_id)
+
+
+def _must_leave_epoch(quorum: Quorum, source: Source, request: BeginQuorumEpochRequest) -> bool:
+    """Whether rolled-back disks have used this voter's epoch again, and so have left it without a leader.
+
+    This node cannot follow a second leader of its epoch, and that leader's followers refuse its pre-votes. So it would
+    wait until their next election, and nobody would learn that it may have committed records that they lack. In the
+    next epoch, a fetch compares the logs. Entering an epoch breaks no promise, but it deposes the leader.
+    """
+    if not _is_second_leader(quorum, request) or quorum.has_leader or not quorum.is_voter:
+        return False
+    if source != request.leader_id or request.leader_id not in quorum.voters.others:
+        return False
+    if request.cluster_id not in (None, quorum.cluster_id) or request.voter not in (None, quorum.me):
+        return False
+    if not quorum.trust.shares_lineage(request.leader_id):
+        return False  # Two lineages use the same epochs without any rollback, and must not disturb each other.
+    return quorum.epoch + 1 < EPOCH_MAX  # The election needs one more epoch.
 
 
 def _respond(quorum: Quorum, effects: Effects, source: Source, correlation: int, error: Error) -> None:
@@ -75,6 +98,9 @@ def on_begin_request(
     quorum: Quorum, effects: Effects, source: Source, request: BeginQuorumEpochRequest, correlation: int
 ) -> None:
     """Follow the leader of the current or of a higher epoch."""
+    if _must_leave_epoch(quorum, source, request):
+        transitions.become_unattached(quorum, effects, Epoch(quorum.epoch + 1))  # The response tells the sender.
+
     error = _check(quorum, source, request)
     if error is Error.NONE and request.voter is not None and request.voter != quorum.me:
         error = Error.INVALID_VOTER_KEY

@@ -9,6 +9,7 @@
     Resigned    -> Unattached (epoch + 1)    the election timer ends
     Resigned    -> Prospective               at start, if there is only one voter
     Follower    -> Prospective               the fetch timer ends (voters); see also fast elections in `yakt.raft.vote`
+    any but Leader -> Unattached (epoch + 1)              the epoch has a second leader; see `yakt.raft.quorum_epoch`
     Prospective, Candidate -> Follower or Unattached      this node turns out to be no voter
     Unattached, Prospective, Candidate -> Follower        the leader of the current epoch becomes known
     any         -> Follower or Unattached                 a higher epoch becomes known, with or without its leader
@@ -237,7 +238,7 @@ def become_observer(quorum: Quorum, effects: Effects) -> None:
 def learn_leader(quorum: Quorum, effects: Effects, epoch: Epoch, leader_id: NodeId | None) -> bool:
     """Adopt a higher epoch, or the leader of the current one, from a message. Returns whether the role changed.
 
-    A second leader of the current epoch is not believed: it can only be of another lineage.
+    A second leader of the current epoch is not believed: it is of another lineage, or a rollback has elected it.
     """
     if leader_id is not None and leader_id < 0:
         return False
