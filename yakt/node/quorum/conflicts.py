@@ -95,8 +95,9 @@ def _of_leaders(node: Statistics) -> Iterator[Reason]:
         yield Reason(
             ReasonCode.LEADER_LACKS_RECORDS,
             f"node {me} refuses to truncate its log at offset {peer.refusal.offset}, because node {peer.key.id}, the "
-            f"leader of epoch {peer.refusal.epoch}, lacks committed records from there on: a disk was rolled back or "
-            "restored, and this data directory may have the only copy. `yakt log` shows the records. To discard "
+            f"leader of epoch {peer.refusal.epoch}, lacks committed records: a disk was rolled back or restored, and "
+            "this data directory may have the only copy. The two logs can differ long before that offset, so first "
+            "copy this directory and compare them (docs/empty-disks.md#compare-two-logs). To discard "
             f"those records, stop node {me}, move its data directory away, start node {me}, and run QUORUM REPLACE "
             f"id={me}. To keep those records, stop all nodes, and run yakt recover on the data directory of node {me}, "
             "which discards what the other nodes have committed since. Only one of the two logs can be kept. "
