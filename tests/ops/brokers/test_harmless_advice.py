@@ -186,6 +186,21 @@ def test_no_reassignment_is_advised_to_brokers_that_are_down():
     assert check(cluster({}, [[11]], count=4, fenced=[14]))["single_replica"]["commands"]
 
 
+@pytest.mark.parametrize(
+    ("key", "values", "new", "is_advised"),
+    [
+        ("log.retention.bytes", (-1, 5, 5), (), False),
+        ("log.retention.bytes", (-1, 5, 5), BROKERS, True),
+        (POLICY, ("compact", "delete", "delete"), BROKERS, False),
+        (HOURS, (720, 168, 168), (), True),
+        ("message.max.bytes", (6, 5, 5), (), True),
+    ],
+)
+def test_no_replica_is_moved_to_a_broker_that_would_still_delete_more(key, values, new, is_advised):
+    findings = check(cluster(OLD_KRAFT, [[11]]), [{key: value} for value in values], new=new)
+    assert bool(findings["single_replica"]["commands"]) is is_advised
+
+
 def test_each_check_in_zookeeper_mode_names_another_plan():
     first, second = (check(cluster(ZOOKEEPER, [[11]]), now=now)["single_replica"]["commands"] for now in (5, 6))
     assert set(first).isdisjoint(second)

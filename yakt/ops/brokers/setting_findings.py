@@ -11,7 +11,7 @@ from yakt.metadata.config_keys import LONG_MAX
 from yakt.metadata.entities import Entity
 from yakt.metadata.findings import Finding, Note, Risk
 from yakt.metadata.printable import printable
-from yakt.metadata.retention import OFFSETS_RETENTION, PROPERTIES_OF, RETENTION_MS, Loss, losses_of_defaults
+from yakt.metadata.retention import KEY_OF, OFFSETS_RETENTION, PROPERTIES_OF, RETENTION_MS, Loss, losses_of_defaults
 from yakt.net.chain import format_time
 from yakt.ops.brokers.defaults import (
     TIMESTAMP_BOUNDS,
@@ -37,6 +37,17 @@ def findings(inspection: Inspection, facts: Facts, named_max: int, now: float) -
     yield from _outdated_nodes(inspection, named_max)
     yield from _missing_authorizers(inspection)
     yield from _expiring_certificates(inspection, named_max, now)
+
+
+def retentions_stay_different(inspection: Inspection, facts: Facts) -> bool:
+    """Whether brokers differ in which records they keep, in a way that no command of these findings ends."""
+    for key, values in _disputed_defaults(inspection).items():
+        if key not in KEY_OF:
+            continue
+        safest = safest_value(key, values.values())
+        if safest is None or not _may_store(facts, key, safest):
+            return True
+    return False
 
 
 def _different_defaults(inspection: Inspection, facts: Facts, named_max: int) -> Iterator[Finding]:

@@ -137,6 +137,9 @@ class TopicFindings:
     def _reassign(self, risk: Risk, action: str, goal: str, examples: Sequence[Example]) -> _Remedy:
         if any(example.smallest_isr == 0 for example in examples):
             return "Replicas cannot be copied from an offline partition. Check again when it has a leader.", []
+        if self._facts.moves_can_delete:
+            first = f"First remove the risk {Risk.BROKER_DEFAULTS_DIFFER}, and check again."
+            return f"A new replica could delete records that are kept now. {first}", []
 
         advice = f"{action}. The commands limit the copying to {THROTTLE}/s, which you can change."
         if needs_command_config(self._state, self._facts):
