@@ -59,7 +59,7 @@ class TopicFindings:
             Risk.INTERNAL_TOPIC_REPLICAS: partial(self._add_replicas, Risk.INTERNAL_TOPIC_REPLICAS, wanted=wanted),
             Risk.UNCLEAN_ELECTIONS: self._forbid_unclean_elections,
             Risk.MIN_ISR_ONE: self._raise_min_isr,
-            Risk.SINGLE_RACK: partial(self._reassign, Risk.SINGLE_RACK, "Spread the replicas", "--racks"),
+            Risk.SINGLE_RACK: self._spread_replicas,
             Risk.NO_SPARE_REPLICA: self._get_spare_replica,
             Unchecked.MIN_ISR_UNKNOWN: lambda _: (
                 "Check again with --min-isr N, where N is the value in those files.",
@@ -133,6 +133,13 @@ class TopicFindings:
             return f"Adding replicas needs {wanted} running brokers. Start those that are down, and check again.", []
 
         return self._reassign(risk, "Add replicas", f"--replication {wanted}", examples)
+
+    def _spread_replicas(self, examples: Sequence[Example]) -> _Remedy:
+        running_racks = {broker.rack for broker in self._state.brokers.rows() if broker.rack and not broker.fenced}
+        if len(running_racks) < 2:
+            return "Spreading replicas needs running brokers in two racks. Start the brokers, and check again.", []
+
+        return self._reassign(Risk.SINGLE_RACK, "Spread the replicas", "--racks", examples)
 
     def _reassign(self, risk: Risk, action: str, goal: str, examples: Sequence[Example]) -> _Remedy:
         if any(example.smallest_isr == 0 for example in examples):
