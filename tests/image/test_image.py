@@ -238,7 +238,6 @@ MISFITS: list[tuple[Record, str]] = [
     (r.PartitionChangeRecord(0, T2, leader=1), "unknown topic"),
     (r.PartitionChangeRecord(1, T1, leader=1), "partition 1 of topic t"),
     (r.PartitionChangeRecord(0, T1, directories=(D1,)), "2 replicas, but 1 directories"),
-    (r.ConfigRecord(2, "u", "retention.ms", "1"), "topic u, which does not exist"),
     (r.ProducerIdsRecord(1, 5, 1000), "1000 came before"),
     (r.FeatureLevelRecord("x", -1), "level -1"),
     (r.RemoveAccessControlEntryRecord(T1), "does not exist"),

@@ -9,7 +9,7 @@ from yakt.errors import ReplayError
 from yakt.image.image import MetadataImage
 from yakt.image.old_images import PIECE_ROWS, OldImages
 from yakt.image.snapshot import SnapshotLoader
-from yakt.metadata.records import ConfigRecord
+from yakt.metadata.records import ConfigRecord, RemoveTopicRecord
 
 
 def image_of(count: int) -> MetadataImage:
@@ -41,7 +41,7 @@ def test_rows_are_freed_in_pieces_once_nobody_can_read_them() -> None:
 
 @pytest.mark.slow
 def test_an_image_whose_replay_failed_does_not_stay_in_memory_for_ever() -> None:
-    records = [ConfigRecord(16, "fine", "metrics", ""), ConfigRecord(2, "no such topic", "retention.ms", "1")]
+    records = [ConfigRecord(16, "fine", "metrics", ""), RemoveTopicRecord(bytes(range(16)))]
     image, loader = MetadataImage(), SnapshotLoader(2, 1)
     tables = [weakref.ref(one.configs) for one in (image, loader.image)]
     with pytest.raises(ReplayError, match="offset 1,"):

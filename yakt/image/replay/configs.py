@@ -10,10 +10,15 @@ from yakt.image.state import State
 from yakt.image.tables import Change
 from yakt.metadata import records as r
 from yakt.metadata.optional_configs import KEPT_BY_ALL, is_optional
-from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
+from yakt.metadata.rows import ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
 
 
 def configs(state: State, run: Run) -> None:
+    """As in Kafka, the topic of a config need not exist.
+
+    Kafka 3.3 writes a new topic's configs before the topic, and even if it then refuses the topic (KAFKA-14612).
+    Such leftovers stay in the snapshots after an upgrade, so no metadata.version rules them out.
+    """
     items = state.configs.unreported_items()
     if items is not None:
         run = _add_new_configs(state, items, iter(run))
@@ -30,7 +35,7 @@ def _add_new_configs(
         resource, text = (record.resource_type, record.resource_name), record.value
         if record.name != name:  # so that rows share the string
             name = record.name
-        if text is None or value is None or (resource[0] == TOPIC_CONFIG and state.topics.get(resource[1]) is None):
+        if text is None or value is None:
             rest = ((record, offset, value),)
             break
         row = (ConfigValue(name, text, offset),)
@@ -59,8 +64,6 @@ def _config_changes(state: State, run: Run) -> Iterator[Change]:
             if left != (old or ()):  # Kafka's controllers also write deletions of configs that are not set
                 yield table.change(resource, old, left or None, offset, part=name, removed=True)
             continue
-        if old is None and record.resource_type == TOPIC_CONFIG and state.topics.get(record.resource_name) is None:
-            raise ReplayError(f"a config is set for topic {record.resource_name}, which does not exist")
         row: ConfigsRow = (ConfigValue(name, text, offset),)
         if old is not None:
             row = tuple(sorted(_without(old, name) + row, key=lambda one: one.key))
