@@ -17,10 +17,12 @@ from yakt import cli
 from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.errors import RefusedError
 from yakt.ids import format_uuid
+from yakt.image import snapshot
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.metadata import records as r
 from yakt.metadata.codec import decode_versioned, encode
 from yakt.metadata.directories import MIGRATING
+from yakt.metadata.rows import BROKER_CONFIG
 from yakt.net.address import Address
 from yakt.ops.backup import for_kafka
 from yakt.ops.backup.backup_file import read_backup
@@ -182,3 +184,27 @@ async def test_a_controller_that_cannot_be_asked_is_not_taken_for_stopped(
     assert await restoring(tmp_path, paused) == (1, False)
     assert "add --unchecked" in capsys.readouterr().err
     assert await restoring(tmp_path, paused, "--unchecked") == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("supported", "stored", "is_warned"),
+    [
+        (20, [("", "min.insync.replicas")], True),
+        (20, [("1", "log.retention.bytes"), ("2", "log.retention.ms")], True),
+        (21, [("", "min.insync.replicas")], False),
+        (20, [("", "min.insync.replicas"), ("1", "log.retention.ms")], False),
+        (20, [("", "num.io.threads")], False),
+    ],
+)
+def test_a_restore_warns_of_defaults_that_reset_an_old_brokers_retention(
+    tmp_path, capsys, supported, stored, is_warned
+):
+    backup, directory = prepare(tmp_path, 7)
+    records = [
+        r.FeatureLevelRecord("metadata.version", 19),
+        r.RegisterBrokerRecord(1, DISK, 1, (), (r.BrokerFeature("metadata.version", 1, supported),), None),
+        *(r.ConfigRecord(BROKER_CONFIG, name, key, "2") for name, key in stored),
+    ]
+    backup.write_bytes(snapshot_bytes(snapshot.load([records], 10, 1)))
+    assert cli.main(["snapshot", "restore", str(backup), "--kafka", str(directory)]) == 0
+    assert ("for broker 1, but no log.retention.ms" in capsys.readouterr().err) == is_warned

@@ -68,7 +68,7 @@ async def test_explain_offers_only_reads_and_knows_no_sessions(rich: Path) -> No
         for line in lines:
             assert "session" not in line
             assert not line.startswith("Type: ") or not isinstance(await ask(line[6:]), RefusedError), line
-    assert any("kafka-reassign-partitions.sh" in line for line in lines)
+    assert any("kafka-reassign-partitions.sh" in line and "--preserve-throttles" in line for line in lines)
 
 
 async def test_explain_with_at_is_about_its_subject_and_not_about_writes(rich: Path) -> None:

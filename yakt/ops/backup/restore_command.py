@@ -281,6 +281,7 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
     if _kafka_brokers(latest, properties.cluster_id):
         _warn_of_losses(backup, latest)
     for_kafka.warn_of_lost_marks(backup.image)
+    for_kafka.warn_of_stored_defaults(backup.image)
     if merged is not None:
         advise("\n".join(report.describe_merge(merged, latest)))
     if arguments.static_quorum:

@@ -1,5 +1,6 @@
 """The findings and suggestions of EXPLAIN as values, and their formatting as lines."""
 
+import shlex
 from collections.abc import Iterable
 from typing import TypeAlias
 
@@ -66,6 +67,20 @@ def election_tool(row: PartitionRow, kind: str) -> str:
     return (
         f"kafka-leader-election.sh --bootstrap-server BROKER --election-type {kind} --topic {row.topic} "
         f"--partition {row.partition}"
+    )
+
+
+def cancellation_tool(row: PartitionRow) -> str:
+    """The command line with which Kafka's tool cancels the reassignment of this partition, and changes nothing else.
+
+    The operator's own file may list partitions whose reassignment must continue. And by default, the tool removes the
+    throttles of all brokers, which the other reassignments still need.
+    """
+    entry = {"topic": row.topic, "partition": row.partition, "replicas": row.replicas}
+    plan = msgspec.json.encode({"version": 1, "partitions": [entry]}).decode()
+    return (
+        f"echo {shlex.quote(plan)} > yakt-cancel.json && kafka-reassign-partitions.sh --bootstrap-server BROKER "
+        "--cancel --preserve-throttles --reassignment-json-file yakt-cancel.json"
     )
 
 

@@ -15,7 +15,16 @@ from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, RECOVERING, TOPIC_CONFIG, PartitionRow
 from yakt.queries import what_if
 from yakt.queries.explain import degraded
-from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool, id_list
+from yakt.queries.explain.advice import (
+    Advice,
+    Finding,
+    Lookup,
+    Suggestion,
+    cancellation_tool,
+    duration,
+    election_tool,
+    id_list,
+)
 from yakt.queries.explain.context import ExplainContext
 from yakt.queries.explain.offline import before_starting, explain_offline, unflushed
 from yakt.queries.explain.policies import explain_policies
@@ -307,5 +316,5 @@ def _reassignment(state: MetadataImage, context: ExplainContext, row: PartitionR
         command=f"PARTITION CANCEL {row.name}",
         purpose=f"To cancel the reassignment and keep the partition on {brokers(earlier)}:",
         risk=risk,
-        tool="kafka-reassign-partitions.sh --bootstrap-server BROKER --cancel --reassignment-json-file FILE",
+        tool=cancellation_tool(row),
     )

@@ -240,7 +240,7 @@ def set_min_isr(count):
         ([1, 3], lambda kafka: kafka.cordoned.add(3), "broker 3 .* are cordoned", lambda kafka: kafka.cordoned.clear()),
         ([1, 3], lambda kafka: kafka.mount(3, 3100), "broker 3 lacks disk space", lambda kafka: kafka.mount(3, 3200)),
         ([1, 3], lambda kafka: kafka.mount(3, 0), "/d0 has failed.* replace", lambda kafka: kafka.mount(3, 3200)),
-        ([1], set_min_isr(2), "min.insync.replicas=2: lower that", set_min_isr(1)),
+        ([1], set_min_isr(2), "min.insync.replicas=2: lower that.* the topic itself.* offline", set_min_isr(1)),
     ],
 )
 async def test_a_refusal_changes_nothing_and_its_advice_works(kafka, path, target, prepare, message, follow_advice):

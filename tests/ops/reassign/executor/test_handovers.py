@@ -116,6 +116,7 @@ async def test_a_move_is_cancelled_only_if_records_pile_up_under_min_isr(kafka, 
     run = await apply_for(100, kafka, path)
     assert (kafka.replicas("logs") == [was], run.status) == (is_cancelled, 5 if is_cancelled else 0)
     assert ("it would delete the records" in str(run.of("skipped"))) == is_cancelled
+    assert ("only while none of its partitions is offline" in str(run.of("skipped"))) == is_cancelled
 
 
 async def test_the_last_writes_with_acks_all_before_a_follower_failed_cancel_no_move(kafka, path, nursery):

@@ -17,7 +17,7 @@ from yakt.ops.brokers.admin import Admin, Failure, PartitionState, Resource
 from yakt.ops.brokers.catch_up import Handover, Lag, Lags, find_lags, read_lags
 from yakt.ops.brokers.model import PartitionName, some_partitions
 from yakt.ops.brokers.overloads import Overloads, describe_overload
-from yakt.ops.reassign.executor.refusals import MIN_ISR
+from yakt.ops.reassign.executor.refusals import HOW_TO_LOWER, MIN_ISR
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.executor.rounds import ROUND_S
 from yakt.ops.reassign.executor.states import Observation
@@ -34,7 +34,7 @@ IN_FLIGHT_MAX = 1000
 _UNKNOWN_MIN_ISR = 2
 """Assumed if the config cannot be read. If the leader is alone in the ISR, only min ISR can stop the high watermark. In
 a larger ISR, a follower that pauses stops it too, which is no reason to cancel a move."""
-_ADVICE = f"stop such producers, or lower {MIN_ISR}"
+_ADVICE = f"stop such producers, or lower {MIN_ISR} ({HOW_TO_LOWER})"
 
 
 class Handovers:

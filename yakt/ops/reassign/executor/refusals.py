@@ -16,6 +16,9 @@ from yakt.ops.reassign.model import Entry, Plan, name_of, named_directory, new_b
 from yakt.ops.reassign.space import directories_for
 
 MIN_ISR = "min.insync.replicas"
+HOW_TO_LOWER = "on the topic itself, and only while none of its partitions is offline"
+"""A stored broker default can reset the retention before Kafka 3.9 (KAFKA-17584). And with each change of min ISR,
+Kafka's controllers clear the eligible leader replicas, which an offline partition needs to get a leader."""
 
 
 def check_cluster(plan: Plan, cluster_id: str | None) -> None:
@@ -112,7 +115,7 @@ def check_min_isr(waiting: Iterable[Entry], configs: Configs) -> None:
         if len(entry.replicas) < least:
             raise YaktError(
                 f"the plan lowers the replication factor of {entry.topic}:{entry.partition} to {len(entry.replicas)}, "
-                f"but the topic has {MIN_ISR}={least}: lower that setting first, or keep more replicas"
+                f"but the topic has {MIN_ISR}={least}: lower that setting first ({HOW_TO_LOWER}), or keep more replicas"
             )
 
 
