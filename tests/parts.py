@@ -39,7 +39,7 @@ PARTS = {
         "advice broker_configs broker_risks broker_snapshots catching_up config_advice dev dropped_configs files "
         "levels tools trimmed_log"
     ),
-    "advice": _real("pasted_advice"),
+    "advice": _real("older_advice pasted_advice"),
     "suite": ("tests/kafka/suite/",),
     "failures": _real(
         "best_replica crash_detection damaged_batch demotion failures late_requests replaced_disks tolerated_failures"

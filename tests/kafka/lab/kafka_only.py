@@ -91,6 +91,8 @@ class KafkaOnly:
                 await trio.to_thread.run_sync(scenario)
             finally:
                 processes.kill_all(self._servers.values())
+                for server in self._servers.values():
+                    await self._wait_until_down(server)
 
     @contextmanager
     def stopped(self, *brokers):

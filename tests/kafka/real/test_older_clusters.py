@@ -4,13 +4,13 @@ import json
 from contextlib import asynccontextmanager
 from functools import partial
 
-import attrs
 import pytest
 import trio
 from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.kafka.lab.combined import CLUSTER_ID
+from tests.kafka.lab.kafka_only import ZooKeeper, ZooKeeperBroker
 from tests.kafka.lab.releases import BEFORE_RELEASE, OLDEST, OLDEST_KRAFT
 from tests.kafka.real.reassigning import WAIT_S
 from tests.ops.roll.rolls import Rolls
@@ -19,36 +19,9 @@ from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.own_command import yakt_command
-from yakt.lab.dev.releases import Release, cached_release
+from yakt.lab.dev.releases import cached_release
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, BEFORE_RELEASE]
-
-
-@attrs.define(eq=False, kw_only=True)
-class ZooKeeper(processes.Process):
-    noun: str = "zookeeper"
-    port: int
-    release: Release
-
-    def command(self):
-        config = self.log_path.with_suffix(".cfg")
-        config.write_text(
-            f"dataDir={self.log_path.with_suffix('')}\nclientPortAddress=127.0.0.1\nclientPort={self.port}\n"
-            "admin.enableServer=false\n"
-        )
-        return self.release.command("org.apache.zookeeper.server.ZooKeeperServerMain", str(config), level="INFO")
-
-    def is_serving_line(self, line):
-        return "binding to port" in line
-
-
-class ZooKeeperBroker(BrokerProcess):
-    def prepare(self):
-        super().prepare()
-        (self.data[0] / "meta.properties").unlink()
-
-    def is_serving_line(self, line):
-        return f"[KafkaServer id={self.id}] started" in line
 
 
 @asynccontextmanager
