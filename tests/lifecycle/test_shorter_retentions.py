@@ -140,9 +140,16 @@ def check_override(cluster):
 
 
 def check_environment(cluster):
+    """The correction comes from a copy of the directory that has not seen the stop."""
     set_service(cluster, MONTH_MS)
-    printed = apply_until_stopped(cluster)
+    cluster.admin.run("cp -a cluster other")
+    apply_until_stopped(cluster)
+    cluster.admin.run("mv cluster first && mv other cluster")
     set_service(cluster, YEAR_MS)
+    before = processes(cluster)
+    printed = cluster.operator.apply(QUICK_ROLL, status=5)
+    assert "a run from another copy of the directory has stopped it" in printed
+    assert processes(cluster) == before
     follow_advice(cluster, printed)
 
 

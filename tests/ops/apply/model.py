@@ -145,6 +145,10 @@ class Unit:
     trusted: tuple = ()
     override_ms: int | None = None
     rejects_stored: bool = False
+    snapshot_ms: int | None = None
+    """A deleted default that the broker revives at its next start, unless its disk is formatted."""
+    revived_ms: int | None = None
+    touches: int = 0
 
     @property
     def open_disk(self):
@@ -175,6 +179,8 @@ class World:
         """The brokers that serve, but do not tell their retentions."""
         self.asked_ids = []
         self.warnings = []
+        self.plan = None
+        """The plan that the last run has shown."""
         self.leader = 1
         self.now = 0
         self.actions = []
@@ -206,7 +212,7 @@ class World:
         self.asked_ids = []
         self.warnings = []
         try:
-            plan = rollout.survey()
+            plan = self.plan = rollout.survey()
             if reasons := refusals(plan, rollout.ledger):
                 return f"refused: {reasons}"
             return ", ".join(f"{server} {why}" for server, why in rollout.carry_out(plan).left_out.items())
@@ -233,17 +239,21 @@ class World:
         unit.loaded_release = unit.release
         unit.override_ms = self.override_ms
         unit.rejects_stored = self.rejects_stored
+        unit.revived_ms = unit.snapshot_ms
         unit.ready_at, unit.epoch = self.now + 2, next(self._numbers)
 
     def retentions_of(self, broker):
         unit = self.unit(broker)
         static = unit.override_ms or setup_of(BROKER, unit.loaded).properties.get(RETENTION, 7 * DAY_MS)
         stored = {"retention.ms": str(self.stored_ms)} if self.stored_ms and not unit.rejects_stored else {}
+        if unit.revived_ms:
+            stored = {"retention.ms": str(unit.revived_ms)}
         return Retentions({"retention.ms": str(static)} | stored, stored)
 
     def format(self, server, path):
         meta = {"node.id": str(server.id), "cluster.id": CLUSTER_ID, "directory.id": str(next(self._numbers))}
         self.unit(server).disks[path] = Directory(inode=path, meta=meta)
+        self.unit(server).snapshot_ms = None
 
     def crash(self, server):
         self.unit(server).loaded = None
@@ -472,7 +482,8 @@ class _Run:
         return failures
 
     def start_inputs(self, broker):
-        return str([self._reach(broker).files, self.world.override_ms, self.world.rejects_stored])
+        unit = self._reach(broker)
+        return str([unit.files, unit.touches, self.world.override_ms, self.world.rejects_stored])
 
     def create_reserves(self, servers):
         for server in servers:

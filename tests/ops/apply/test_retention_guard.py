@@ -1,14 +1,17 @@
 """Brokers that start with a shorter retention than their files show, on modelled hosts."""
 
+import json
 from itertools import count
 
 import pytest
-from msgspec.structs import replace
 
+from tests.ops.apply import model
 from tests.ops.apply.model import DAY_MS, RETENTION, Copy, World, interrupt
 from tests.ops.apply.modelled_runs import ROLL, done, unit
-from yakt.ops.apply.retention_guard import earlier_findings
+from yakt.ops.apply import held_brokers
+from yakt.ops.apply.ports import NotYetError
 from yakt.ops.directory import ledger
+from yakt.ops.directory.installation import BROKER
 from yakt.ops.directory.paths import LEDGER
 
 FIRST_IS_HELD = ["restart 11", "hold 11"]
@@ -34,6 +37,27 @@ def stopped(world, directory, **options):
     return of_brokers(world.actions)
 
 
+def held_back(world, directory):
+    problem = world.apply(directory)
+    assert "STILL RUNNING" in problem
+    assert "`sudo systemctl stop kafka`" in problem
+    return of_brokers(world.actions)
+
+
+def interrupt_after_start(world, directory, broker_id):
+    epoch = unit(world, broker_id).epoch
+    world.at_step = lambda: unit(world, broker_id).epoch == epoch or interrupt()
+    assert world.apply(directory) == "stopped: interrupted"
+    world.end_faults()
+
+
+def other_copy(directory):
+    other = directory.clone()
+    other.ledger = ledger.Ledger(digests=directory.ledger.digests)
+    other.rolls = {}
+    return other
+
+
 def held():
     world, directory = renewed()
     world.override_ms = DAY_MS
@@ -55,14 +79,15 @@ def test_the_broker_stays_stopped_until_the_cause_is_corrected():
     assert stopped(world, directory) == ["start 11", "hold 11"]
     world.override_ms = None
     assert done(world, directory)[-2:] == ROLL[1:]
-    assert (directory.ledger.expectations, world.warnings) == ({}, [])
+    assert (directory.ledger.unverified, world.warnings) == ({}, [])
 
 
 def test_an_accepted_value_reaches_all_brokers_and_needs_no_option_later():
     world, directory = held()
-    [line] = earlier_findings(directory.goal(accept=[RETENTION]), directory.ledger)
-    assert "an earlier run has stopped it" in line
+    before = directory.ledger
     done(world, directory, accept=[RETENTION])
+    [line] = held_brokers.plan_lines(world.plan, before)
+    assert "the other replicas will delete what it has deleted" in line
     assert sum("1 day instead of 365 days" in warning for warning in world.warnings) == 3
     directory.renewal += 1
     assert of_brokers(done(world, directory)) == ROLL
@@ -74,7 +99,7 @@ def test_a_start_by_hand_does_not_clear_the_finding(mute_ids):
     world.start(world.at(11))
     world.end_faults()
     world.mute_ids = mute_ids
-    assert stopped(world, directory) == ["hold 11"]
+    assert held_back(world, directory) == []
 
 
 def test_the_ledger_keeps_the_finding(tmp_path):
@@ -95,8 +120,10 @@ def test_no_interruption_makes_the_shorter_retention_normal(has_started_meanwhil
             break
         if has_started_meanwhile:
             world.end_faults()
-        stopped(world, directory)
-        assert (unit(world, 11).loaded, unit(world, 12).override_ms, unit(world, 13).override_ms) == (None, None, None)
+        problem = world.apply(directory)
+        assert "it keeps less" in problem
+        assert ("STILL RUNNING" in problem) == bool(unit(world, 11).loaded)
+        assert (unit(world, 12).override_ms, unit(world, 13).override_ms) == (None, None)
     assert last_step > 5
 
 
@@ -110,10 +137,7 @@ def test_an_announced_shortening_runs_unattended_and_an_idle_run_asks_no_broker(
 def test_an_announcement_outlasts_an_interruption():
     world, directory = renewed()
     directory.retention_ms = 30 * DAY_MS
-    epoch = unit(world, 11).epoch
-    world.at_step = lambda: unit(world, 11).epoch == epoch or interrupt()
-    assert world.apply(directory) == "stopped: interrupted"
-    world.end_faults()
+    interrupt_after_start(world, directory, 11)
     crash(world, [11])
     done(world, directory)
 
@@ -149,20 +173,18 @@ def test_a_broker_that_cannot_be_asked_gets_only_warnings():
     assert ["broker 12: it could not be asked" in warning for warning in world.warnings] == [True, True]
 
 
-def test_a_broker_that_cannot_be_stopped_is_named_and_the_next_run_stops_it():
+def test_a_broker_that_cannot_be_stopped_is_named_and_holds_back_the_next_run():
     world, directory = renewed()
     world.override_ms = DAY_MS
     world.at_step = lambda: unit(world, 11).override_ms and world.no_ssh.add("n1")
     assert "could NOT be stopped" in world.apply(directory)
     world.end_faults()
-    assert stopped(world, directory) == ["hold 11"]
+    assert held_back(world, directory) == []
 
 
-@pytest.mark.parametrize(("down_ids", "has_last_answers"), [((12,), False), (BROKER_IDS, True)])
-def test_brokers_that_were_down_are_judged_too(down_ids, has_last_answers):
+@pytest.mark.parametrize("down_ids", [(12,), (11, 12)])
+def test_brokers_that_were_down_are_judged_too(down_ids):
     world, directory = renewed()
-    if not has_last_answers:
-        directory.ledger = replace(directory.ledger, last_answers={})
     crash(world, down_ids)
     world.override_ms = DAY_MS
     assert stopped(world, directory) == [f"{action} {down_id}" for action in ("start", "hold") for down_id in down_ids]
@@ -177,17 +199,14 @@ def test_a_slow_broker_is_judged_even_if_another_was_stopped_before():
     assert stopped(world, directory)[2:] == ["hold 11", "hold 12"]
 
 
-@pytest.mark.parametrize("has_last_answers", [False, True])
 @pytest.mark.parametrize("down_ids", [(12,), BROKER_IDS])
-def test_an_override_that_brokers_have_always_had_stops_nothing(down_ids, has_last_answers):
+def test_an_override_that_brokers_have_always_had_stops_nothing(down_ids):
     world, directory = renewed(override_ms=DAY_MS)
-    if not has_last_answers:
-        directory.ledger = replace(directory.ledger, last_answers={})
     crash(world, down_ids)
     done(world, directory)
 
 
-def test_a_shortening_from_another_copy_outdates_the_last_answers():
+def test_a_shortening_from_another_copy_stops_nothing_after_a_power_cut():
     world, directory = renewed()
     directory.retention_ms = 30 * DAY_MS
     done(world, directory.clone())
@@ -212,7 +231,10 @@ def test_deleting_the_rejected_default_does_not_clear_the_finding():
     world.rejects_stored = True
     stopped(world, directory)
     world.stored_ms = None
-    assert stopped(world, directory) == ["start 11", "hold 11"]
+    assert stopped(world, directory, is_unattended=True) == []
+    assert held_back(world, directory) == ["start 11"]
+    assert held_back(world, directory) == []
+    done(world, directory, accept=[RETENTION])
 
 
 def test_another_brokers_short_retention_does_not_lower_what_is_expected_of_one_that_was_down():
@@ -246,3 +268,151 @@ def test_all_brokers_of_a_parallel_round_are_judged(monkeypatch):
     monkeypatch.setattr("tests.ops.apply.model._Run.roll", roll_two)
     assert world.apply(directory).count("To get them back") == 2
     assert of_brokers(world.actions)[2:] == ["hold 11", "hold 12"]
+
+
+def test_a_start_without_any_running_broker_gets_only_warnings():
+    world, directory = renewed()
+    crash(world, BROKER_IDS)
+    world.override_ms = DAY_MS
+    done(world, directory)
+    assert sum("1 day instead of 365 days" in warning for warning in world.warnings) == 3
+
+
+def test_the_loss_of_an_override_that_kept_more_than_the_file_is_a_hidden_shortening():
+    world, directory = renewed(override_ms=1000 * DAY_MS)
+    world.override_ms = None
+    assert stopped(world, directory) == FIRST_IS_HELD
+
+
+@pytest.mark.parametrize("has_restarts", [False, True])
+@pytest.mark.parametrize("failure", ["typo", "override"])
+def test_a_failed_run_does_not_object_to_a_later_shortening_from_another_copy(failure, has_restarts):
+    world, directory = renewed()
+    if failure == "typo":
+        directory.edits[BROKER] = "broken"
+    else:
+        world.override_ms = DAY_MS
+    assert "broker 11" in world.apply(directory)
+    world.override_ms = None
+    directory.edits[BROKER] = "corrected"
+    directory.retention_ms = 90 * DAY_MS
+    done(world, other_copy(directory))
+    directory.renewal += has_restarts
+    assert (of_brokers(done(world, directory)), world.warnings) == (ROLL * has_restarts, [])
+
+
+def test_a_value_that_another_copy_has_accepted_gets_one_warning():
+    world, directory = held()
+    done(world, other_copy(directory), is_unattended=True, accept=[RETENTION])
+    for warnings in (1, 0):
+        done(world, directory)
+        assert len(world.warnings) == warnings
+
+
+@pytest.mark.parametrize("broker_id", [11, 13])
+def test_the_advice_for_a_broker_that_is_left_running_leads_to_a_complete_run(broker_id):
+    world, directory = renewed()
+    unit(world, broker_id).snapshot_ms = DAY_MS
+    interrupt_after_start(world, directory, broker_id)
+    assert held_back(world, directory) == []
+    crash(world, [broker_id])
+    assert stopped(world, directory, is_unattended=True) == []
+    unit(world, broker_id).disks.clear()
+    done(world, directory, is_unattended=True, empty_disk=[world.at(broker_id).host])
+
+
+def test_a_revived_default_is_a_loss_that_an_empty_disk_ends():
+    world, directory = renewed()
+    unit(world, 11).snapshot_ms = DAY_MS
+    assert stopped(world, directory) == FIRST_IS_HELD
+    unit(world, 11).disks.clear()
+    assert "sudo touch" in world.apply(directory, empty_disk=["n1"])
+    unit(world, 11).touches += 1
+    done(world, directory, is_unattended=True, empty_disk=["n1"])
+
+
+def test_a_broker_is_not_believed_about_a_default_if_the_quorum_does_not_tell(monkeypatch):
+    def refuse(*_):
+        raise NotYetError("no permission")
+
+    world, directory = renewed()
+    monkeypatch.setattr(model._Run, "stored_defaults", refuse)
+    unit(world, 11).snapshot_ms = DAY_MS
+    assert stopped(world, directory) == FIRST_IS_HELD
+
+
+def test_a_failover_does_not_turn_a_new_default_into_a_loss(monkeypatch):
+    def fail_once(run, broker_ids):
+        if world.stored_ms and not next(attempts):
+            raise NotYetError("no leader")
+        return ask(run, broker_ids)
+
+    world, directory = renewed()
+    attempts = count()
+    ask = model._Run.stored_defaults
+    monkeypatch.setattr(model._Run, "stored_defaults", fail_once)
+    crash(world, [11])
+    world.at_step = lambda: "start 11" in world.actions and setattr(world, "stored_ms", DAY_MS)
+    done(world, directory)
+
+
+def test_another_copy_learns_from_the_host_that_a_broker_is_held():
+    world, directory = held()
+    other = other_copy(directory)
+    assert stopped(world, other, is_unattended=True) == []
+    assert stopped(world, other, is_unattended=True, accept=["super.users"]) == []
+    [line] = held_brokers.plan_lines(world.plan, other.ledger)
+    assert "an earlier run has stopped it" in line
+    assert stopped(world, other) == ["start 11", "hold 11"]
+
+
+def test_another_copy_does_not_take_a_start_by_hand_for_normal():
+    world, directory = held()
+    world.start(world.at(11))
+    world.end_faults()
+    assert stopped(world, other_copy(directory)) == FIRST_IS_HELD
+
+
+def test_a_broker_that_returns_to_its_former_host_is_not_taken_for_held():
+    world, directory = renewed()
+    directory.move_broker(13)
+    done(world, directory, empty_disk=["b3x"])
+    crash(world, [13])
+    directory.departures = (world.at(13),)
+    directory.brokers[13] = "b3"
+    done(world, directory, is_unattended=True)
+
+
+@pytest.mark.parametrize("skip", [[], ["n1"]])
+def test_a_held_broker_blocks_restarts_but_not_the_start_of_another(skip):
+    world, directory = held()
+    world.override_ms = None
+    crash(world, [12])
+    assert stopped(world, directory, is_unattended=True, skip=skip) == ["start 12"]
+    assert world.at(12) in world.serving()
+
+
+def test_a_held_broker_blocks_the_restart_of_a_fenced_one_and_a_move():
+    world, directory = held()
+    world.cut_off.add(world.at(12))
+    assert stopped(world, directory) == []
+    world.end_faults()
+    directory.move_broker(13)
+    assert stopped(world, directory, empty_disk=["b3x"]) == []
+
+
+def test_a_ledger_of_0_12_0_keeps_its_finding(tmp_path):
+    _, directory = held()
+    start = directory.ledger.unverified["11"]
+    year = {"retention.ms": str(365 * DAY_MS)}
+    month = {"retention.ms": str(30 * DAY_MS)}
+    old = {"effective": year, "stored": {}, "is_binding": True, "announced": {}, "findings": {}, "inputs": ""}
+    expectations = {
+        "11": old | {"findings": start.findings, "inputs": start.inputs},
+        "12": old | {"announced": month},
+        "13": old | {"is_binding": False},
+    }
+    last_answers = {"11": {"effective": year, "configured": year}}
+    (tmp_path / LEDGER).parent.mkdir()
+    (tmp_path / LEDGER).write_text(json.dumps({"expectations": expectations, "last_answers": last_answers}))
+    assert ledger.load(tmp_path).unverified == {"11": start, "12": ledger.UnverifiedStart(month)}

@@ -47,7 +47,9 @@ def roll(cluster, directory, *, only="11", guard=None, while_down=lambda: None, 
     return status
 
 
-def test_a_roll_alone_warns_of_a_shorter_retention_but_not_of_a_stored_one(cluster, tmp_path, monkeypatch, capfd):
+def test_a_roll_alone_warns_of_a_shorter_retention_even_if_the_broker_calls_it_stored(
+    cluster, tmp_path, monkeypatch, capfd
+):
     read = retentions.retentions_in
 
     def with_override(response):
@@ -60,8 +62,10 @@ def test_a_roll_alone_warns_of_a_shorter_retention_but_not_of_a_stored_one(clust
         monkeypatch.setattr(retentions, "retentions_in", with_override)
 
     assert roll(cluster, tmp_path, while_down=shorten) == 0
-    [warning] = [line for line in capfd.readouterr().err.splitlines() if "keeps less" in line]
+    warning, of_stored = [line for line in capfd.readouterr().err.splitlines() if "keeps less" in line]
     assert "broker 11 keeps less since its restart: log.retention.ms is 1 day instead of 30 days" in warning
+    assert "log.retention.bytes" in of_stored
+    assert ["can also revive" in line for line in (warning, of_stored)] == [False, True]
 
 
 @pytest.mark.parametrize("objects_when_back", [False, True])

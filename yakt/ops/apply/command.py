@@ -17,7 +17,7 @@ from yakt.console.output import complain
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.net import open_files
-from yakt.ops.apply import directory_warnings, report
+from yakt.ops.apply import directory_warnings, held_brokers, report
 from yakt.ops.apply.brokers import KafkaBrokers
 from yakt.ops.apply.checks import access, lost_records
 from yakt.ops.apply.checks.refusals import refusals
@@ -28,7 +28,6 @@ from yakt.ops.apply.hosts import SshHosts
 from yakt.ops.apply.plan import Plan
 from yakt.ops.apply.ports import NotYetError, ShorterRetentionError, StoppedError
 from yakt.ops.apply.progress import PrintedProgress
-from yakt.ops.apply.retention_guard import earlier_findings, unasked_brokers
 from yakt.ops.apply.roller import YaktRoll, broker_options, parse_roll_options
 from yakt.ops.apply.rollout import Rollout
 from yakt.ops.apply.wanted import goal_of
@@ -227,7 +226,7 @@ class _Run:
         has_roll = any(state != "pending" for state in self._roller.progress().values())
         if has_roll:
             self._progress.say("brokers: resume the unfinished roll")
-        findings = list(earlier_findings(self._goal, self._rollout.ledger))
+        findings = list(held_brokers.plan_lines(plan, self._rollout.ledger))
         for line in (*report.harms(plan), *findings):
             self._progress.say(line)
         for line in report.lockouts(plan, self._directory.layout.rotation, self._directory.other_logins):
@@ -258,7 +257,7 @@ class _Run:
         return True
 
     def _warn_of_unasked_brokers(self) -> None:
-        for warning in unasked_brokers(self._goal, self._rollout.ledger):
+        for warning in held_brokers.unasked_brokers(self._goal, self._rollout.ledger):
             self._progress.warn(warning)
 
     def _report_failure(self, failure: YaktError | OSError) -> int:

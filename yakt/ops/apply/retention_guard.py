@@ -1,35 +1,48 @@
 """Stops a broker that starts with a shorter retention than the plan has announced. All effects go through `ports`.
 
 Files cannot tell what a broker will do, because there is always another way to set a value. So each start has an
-*expectation*: what the broker has kept so far, and the losses that the plan has named. The ledger has that expectation
-from before the switch until the broker has met it, so that no interruption makes a shorter retention the new normal.
+*expectation*: what the broker has kept so far, less the losses that the plan has named. Kafka first deletes 30 s after
+it has opened its logs, and a follower's deletions reach the other replicas only when it leads. So a broker that misses
+its expectation is stopped as soon as it answers.
 
-Kafka first deletes 30 s after it has opened its logs, and a follower's deletions reach the other replicas only when it
-leads. So a broker that keeps less is stopped as soon as it answers. A later run starts it again only after a change of
-something that it reads, and with the same expectation.
+A run stops only a broker that it has itself started, and only on answers that it has itself got: from that broker
+before the restart, or from running peers. Anything older may be out of date, because another copy of the directory can
+have shortened a retention on purpose. So expectations exist only in memory.
+
+The ledger has each start until the broker has passed, so that no interruption makes a shorter retention the new
+normal. Such an entry stops nothing. It can lead to an *objection*, with which the run still starts the other brokers
+that are down, but restarts none.
 """
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from typing import NamedTuple
 
 import attrs
 from msgspec.structs import replace
 
-from yakt.metadata.retention import PROPERTIES_OF, Loss, Values, is_known, values_in_file
-from yakt.ops.apply.checks import providers
-from yakt.ops.apply.checks.broker_values import has_records, stored_values
+from yakt.metadata.retention import KEY_OF, PROPERTIES_OF, Loss, Values, is_known, values_in_file
+from yakt.ops.apply.checks.broker_values import has_records, stored_values, wanted_properties
 from yakt.ops.apply.checks.lost_records import announced_values
-from yakt.ops.apply.facts import StoredDefaults
+from yakt.ops.apply.facts import Service, StoredDefaults
 from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.apply.held_brokers import findings_of, how_to_stop, is_held, message, unaccepted
 from yakt.ops.apply.plan import Plan
 from yakt.ops.apply.ports import Brokers, Cluster, Hosts, NotYetError, Progress, ShorterRetentionError, StoppedError
 from yakt.ops.brokers.defaults import retention_values
 from yakt.ops.directory.formats import digest
-from yakt.ops.directory.ledger import Expectation, LastAnswer, Ledger
+from yakt.ops.directory.ledger import Ledger, UnverifiedStart
 from yakt.ops.roll.retentions import Retentions, certain_losses, describe_loss, losses_by_restart
 
 PEERS_MAX = 3
 """How many other brokers are asked in the place of one that is down."""
+
+
+class _Expectation(NamedTuple):
+    least: Retentions
+    """What the broker must keep, and the stored defaults before its start."""
+    is_binding: bool
+    """False if the broker has no records, or if no broker has answered. A loss then stops nothing."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -44,6 +57,8 @@ class RetentionGuard:
     _ledger: Callable[[], Ledger]
     _save: Callable[[Ledger], None]
     _is_unattended: bool
+    _expectations: dict[Server, _Expectation] = attrs.field(init=False, factory=dict)
+    _objections: dict[Server, str] = attrs.field(init=False, factory=dict)
 
     @property
     def _goal(self) -> Goal:
@@ -52,33 +67,61 @@ class RetentionGuard:
     # --- what earlier runs have left
 
     def resume(self) -> None:
-        """Ask the brokers that an earlier run has not judged. Raises ShorterRetentionError."""
+        """Ask the brokers that have not passed in an earlier run."""
         plan = self._shown_plan
         running = [broker for broker in plan.brokers if plan.facts.found[broker].is_running]
-        self.judge(running, are_back=False, outdated=plan.switches)
+        for broker in running:
+            start = self._unverified(broker)
+            if start is not None and start.inputs and plan.facts.found[broker].service == Service.ENABLED:
+                # This copy has disabled the service, so somebody else has dealt with the findings.
+                self._record(broker, UnverifiedStart(start.least))
+        self.judge(running, are_back=False)
 
-    def require_corrections(self, plan: Plan) -> None:
-        """Raise ShorterRetentionError if a broker that was stopped would only start in the same way again, or could
-        pass its deletions on to the other replicas without anybody having decided that.
-        """
-        has_restarts = any(plan.facts.found[broker].is_running for broker in plan.brokers if broker in plan.switches)
-        for broker, expectation in _with_findings(self._goal, self._ledger()):
-            if broker in plan.left_out:
-                if has_restarts:
-                    state = "This run leaves that broker out, so it cannot see a correction, and restarts no other"
-                    raise ShorterRetentionError(_message(self._goal, broker, expectation, state))
-            elif not plan.facts.found[broker].is_running and expectation.inputs == self._inputs(broker):
-                state = (
-                    "The broker stays stopped, because its files, its service and the stored defaults are unchanged. "
-                    f"If you have corrected something else, run `sudo touch {broker.role.settings}` on {broker.host}"
-                )
-                raise ShorterRetentionError(_message(self._goal, broker, expectation, state))
-            elif self._is_unattended and _would_start_with_its_data(plan, broker):
-                state = (
-                    "The broker stays stopped, because the other replicas would delete what it has deleted. To start "
-                    "it with its present data anyway, repeat the command at a terminal, without --yes"
-                )
-                raise ShorterRetentionError(_message(self._goal, broker, expectation, state))
+    def must_stay_down(self, plan: Plan) -> list[Server]:
+        """The brokers that the run must not start. Each of them becomes an objection."""
+        barred = []
+        for broker in self._goal.brokers:
+            if state := self._why_down(plan, broker):
+                self._objections[broker] = message(self._goal, broker, findings_of(broker, self._ledger()), state)
+                barred.append(broker)
+        return barred
+
+    def require_no_objection(self) -> None:
+        """Call this before any running broker is stopped. Raises ShorterRetentionError."""
+        if self._objections:
+            raise ShorterRetentionError("\n".join(self._objections.values()))
+
+    def _why_down(self, plan: Plan, broker: Server) -> str | None:
+        if not self._needs_correction(plan, broker):
+            return None
+        if broker in plan.left_out:
+            if _restarts_others(plan, broker):
+                return "This run leaves that broker out, so it cannot see a correction, and restarts no other"
+            return None
+
+        found = plan.facts.found[broker]
+        if found.is_running:
+            return None
+        start = self._unverified(broker)
+        if start is not None and start.inputs == self._inputs(broker):
+            return (
+                "The broker stays stopped, because its files, its service and the stored defaults are unchanged. "
+                f"If you have corrected something else, run `sudo touch {broker.role.settings}` on {broker.host}"
+            )
+        if self._is_unattended and found.has_partitions:
+            return (
+                "The broker stays stopped, because the other replicas would delete what it has deleted. To start "
+                "it with its present data anyway, repeat the command at a terminal, without --yes"
+            )
+        return None
+
+    def _needs_correction(self, plan: Plan, broker: Server) -> bool:
+        if findings := findings_of(broker, self._ledger()):
+            return bool(unaccepted(self._goal, findings))
+
+        # The host's mark names no setting. If the user accepts the wrong one, the broker is stopped again.
+        found = plan.facts.found.get(broker)
+        return found is not None and is_held(broker, found) and self._goal.accept.isdisjoint(KEY_OF)
 
     def _inputs(self, broker: Server) -> str:
         """A digest of all that is known to decide how the broker starts."""
@@ -91,37 +134,53 @@ class RetentionGuard:
     # --- before a start
 
     def expect(self, plan: Plan, brokers: Sequence[Server]) -> None:
-        """Record what these brokers must keep after their next start."""
-        new = [broker for broker in brokers if self._expectation(broker) is None]
-        running = [broker for broker in new if plan.facts.found[broker].is_running]
+        """Find out what these brokers must keep after the start that the run is about to make."""
+        found = plan.facts.found
+        new = [broker for broker in brokers if broker not in self._expectations]
+
+        # A held broker that somebody has started by hand would only tell its shorter retention.
+        running = [broker for broker in new if found[broker].is_running and not is_held(broker, found[broker])]
         answers, failures = self._brokers.retentions(running, is_patient=True)
         for broker, why in failures.items():
             self._progress.warn(f"{broker}: it could not be asked for its retentions before its restart: {why}")
-        of_peers = self._ask_peers(plan, brokers) if len(answers) < len(new) else []
+        of_peers = self._ask_peers(plan, brokers) if len(answers) < len(new) else {}
 
-        for broker in brokers:
-            expectation = self._expectation(broker)
-            if expectation is None:
-                last = self._ledger().last_answers.get(str(broker.id))
-                before = answers.get(broker) or _presumed(plan, broker, last, of_peers)
-                is_witnessed = bool(broker in answers or last or of_peers)
-                is_binding = is_witnessed and _can_lose_records(plan, broker)
-                expectation = Expectation(dict(before.effective), dict(before.stored), is_binding)
+        for broker in new:
+            before = answers.get(broker) or self._presumed(plan, broker, of_peers)
+            announced = self._announced(plan, broker, before.stored)
+            least = _lowered(before.effective, announced)
+            is_binding = bool(broker in answers or of_peers) and _can_lose_records(plan, broker)
+            self._expectations[broker] = _Expectation(Retentions(least, before.stored), is_binding)
+            self._objections.pop(broker, None)
 
-            # What an interrupted run has announced counts only while the files still ask for it.
-            still_wanted = dict(expectation.announced.items() & self._in_file(broker).items())
-            announced = {**still_wanted, **self._announced(plan, broker, expectation.stored)}
-            self._record(broker, replace(expectation, announced=announced))
+            if earlier := self._unverified(broker):
+                self._record(broker, UnverifiedStart(_lowered(earlier.least, announced), earlier.findings))
+            elif is_binding:
+                self._record(broker, UnverifiedStart(least))
 
-    def _ask_peers(self, plan: Plan, brokers: Sequence[Server]) -> list[Retentions]:
+    def _ask_peers(self, plan: Plan, brokers: Sequence[Server]) -> Values:
+        """The most that some of the other brokers keep. Empty if none answers."""
         running = [peer for peer in plan.brokers if peer not in brokers and plan.facts.found[peer].is_running]
-        judged = [peer for peer in running if self._expectation(peer) is None]
-        answers, _ = self._brokers.retentions(judged[:PEERS_MAX], is_patient=False)
-        return list(answers.values())
+        running.sort(key=lambda peer: self._unverified(peer) is not None)
+        answers, _ = self._brokers.retentions(running[:PEERS_MAX], is_patient=False)
+
+        most: dict[str, str] = {}
+        for answer in answers.values():
+            higher = {loss.key: answer.effective[loss.key] for loss in certain_losses(answer.effective, most)}
+            most = {**answer.effective, **most, **higher}
+        return most
+
+    def _presumed(self, plan: Plan, broker: Server, of_peers: Values) -> Retentions:
+        """A broker that cannot be asked must keep what it is configured to keep, but no more than its peers do."""
+        stored = stored_values(plan, broker)
+        configured = self._configured(broker, stored)
+
+        # Two cleanup policies can each lose what the other keeps, so the broker's own is applied last.
+        return Retentions(_lowered({**configured, **of_peers}, configured), stored)
 
     def _announced(self, plan: Plan, broker: Server, stored: Values) -> Values:
         if not _can_lose_records(plan, broker):  # The plan names no loss where there is nothing to lose.
-            return _known({**self._in_file(broker), **stored})
+            return self._configured(broker, stored)
 
         # Somebody may have deleted a stored default that hid the file's new value when the plan was made.
         configs = {PROPERTIES_OF[key][0]: value for key, value in stored.items()}
@@ -130,160 +189,149 @@ class RetentionGuard:
 
     # --- after a start
 
-    def judge(self, brokers: Sequence[Server], *, are_back: bool, outdated: Collection[Server] = ()) -> None:
-        """Ask those of the brokers that have not met their expectation yet. Raises ShorterRetentionError.
+    def judge(self, brokers: Sequence[Server], *, are_back: bool) -> None:
+        """Ask those of the brokers that have no verdict yet. With `are_back`, this is the last attempt.
 
-        With `are_back`, this is the last attempt. `outdated` brokers run with other files than they would start with.
+        Raises ShorterRetentionError if it has stopped a broker.
         """
-        awaited = {broker: expectation for broker in brokers if (expectation := self._expectation(broker))}
+        awaited = list(filter(self.is_unjudged, brokers))
         if not awaited:
             return
-        answers, failures = self._brokers.retentions(list(awaited), is_patient=are_back)
+        answers, failures = self._brokers.retentions(awaited, is_patient=are_back)
 
         to_stop = {}
-        for broker, expectation in awaited.items():
+        for broker in awaited:
             if broker in answers:
-                losses = self._unannounced(broker, expectation, answers[broker])
-                judged = replace(expectation, findings={loss.key: describe_loss(loss) for loss in losses})
+                with suppress(NotYetError):
+                    if findings := self._judge_answer(broker, answers[broker], is_last_attempt=are_back):
+                        to_stop[broker] = findings
             elif are_back:
                 self._progress.warn(f"{broker}: it could not be asked for its retentions: {failures[broker]}")
-                judged = expectation  # Silence does not clear an earlier finding.
-            else:
-                continue
-
-            if judged.is_binding and _unaccepted(self._goal, judged):
-                to_stop[broker] = replace(judged, inputs="")
-            else:
-                self._let_pass(broker, judged, answers.get(broker))
+                self._conclude(broker, findings_of(broker, self._ledger()))  # Silence does not clear a finding.
         if to_stop:
-            self._stop(to_stop, outdated)
+            self._stop(to_stop)
+
+    def judge_in_roll(self, brokers: Sequence[Server], *, are_back: bool) -> None:
+        """`judge`, which also ends the roll at the first objection."""
+        has_ended = bool(self._objections)
+        self.judge(brokers, are_back=are_back)
+        if not has_ended:
+            self.require_no_objection()
 
     def is_unjudged(self, broker: Server) -> bool:
-        """Whether the broker has neither met its expectation nor been found to miss it."""
-        expectation = self._expectation(broker)
-        return expectation is not None and not expectation.findings
+        """Whether a run has started the broker, and this run has neither let it pass nor objected to it."""
+        was_started = broker in self._expectations or self._unverified(broker) is not None
+        return was_started and broker not in self._objections
 
-    def _unannounced(self, broker: Server, expectation: Expectation, answer: Retentions) -> list[Loss]:
-        if expectation.stored.keys() - answer.stored.keys():
-            # Only the quorum can tell a default that somebody has deleted from one that the broker has dropped.
-            try:
-                stored = retention_values(_configs_of(self._cluster.stored_defaults([broker.id]), broker))
-            except NotYetError:
-                stored = expectation.stored
-            answer = Retentions(answer.effective, {**stored, **answer.stored})
+    def _judge_answer(self, broker: Server, answer: Retentions, *, is_last_attempt: bool) -> dict[str, str]:
+        """The findings for which the broker must be stopped. Raises NotYetError if the verdict has to wait."""
+        nothing = _Expectation(Retentions({}, {}), is_binding=False)
+        least, is_binding = self._expectations.get(broker, nothing)
+        start = self._unverified(broker) or UnverifiedStart({})
+        below_expected = certain_losses(least.effective, answer.effective)
+        below_recorded = certain_losses(start.least, answer.effective)
+        if not below_expected and not below_recorded:
+            self._let_pass(broker, {})
+            return {}
 
-        before = Retentions(expectation.effective, expectation.stored)
-        below_announced = {loss.key for loss in certain_losses(expectation.announced, answer.effective)}
-        unexplained = losses_by_restart(before, answer, self._in_file(broker))
+        # Only the quorum knows what is stored. A broker can reject a default, or revive one that was deleted.
+        try:
+            stored = retention_values(_configs_of(self._cluster.stored_defaults([broker.id]), broker))
+        except NotYetError:
+            if answer.stored != least.stored and not is_last_attempt:
+                raise
+            stored = least.stored or stored_values(self._shown_plan, broker)
+        configured = self._configured(broker, stored)
 
-        # Deleting the stored default that a broker has rejected does not correct the finding.
-        all_losses = certain_losses(before.effective, answer.effective)
-        losses = [loss for loss in all_losses if loss in unexplained or loss.key in expectation.findings]
-        return [loss for loss in losses if loss.key not in expectation.announced or loss.key in below_announced]
+        unannounced = _in_words(losses_by_restart(least, Retentions(answer.effective, stored), configured))
+        if is_binding and unaccepted(self._goal, unannounced):
+            return unannounced
 
-    def _let_pass(self, broker: Server, judged: Expectation, answer: Retentions | None) -> None:
-        for finding in judged.findings.values():
+        # A value that is configured now was chosen on purpose, perhaps from another copy. But an earlier finding
+        # stays, because it is no correction to delete the stored default that a broker has rejected.
+        intended = configured.keys() - _in_words(certain_losses(configured, answer.effective)).keys()
+        intended |= _in_words(below_expected).keys() - unannounced.keys()
+        findings = _in_words(loss for loss in below_recorded if loss.key in start.findings or loss.key not in intended)
+        if unaccepted(self._goal, findings) and not self._has_reached_all(broker, answer):
+            self._conclude(broker, findings)
+        else:
+            self._let_pass(broker, findings | unannounced)
+        return {}
+
+    def _has_reached_all(self, broker: Server, answer: Retentions) -> bool:
+        """Whether an objection would protect nothing, as after an `--accept` from another copy."""
+        if _restarts_others(self._shown_plan, broker):
+            return False
+        of_peers = self._ask_peers(self._shown_plan, [broker])
+        return bool(of_peers) and not certain_losses(of_peers, answer.effective)
+
+    def _conclude(self, broker: Server, findings: Mapping[str, str]) -> None:
+        """Object to a broker that keeps running, unless the user has accepted all its findings."""
+        start = self._unverified(broker)
+        if start is None or not unaccepted(self._goal, findings):
+            self._let_pass(broker, findings)
+            return
+
+        # The run may go on for long with the nodes, so the user hears of this at once.
+        advice = f"Unless you mean that, {how_to_stop(broker)}"
+        self._progress.warn(f"{broker}: {'; '.join(findings.values())}. {advice}")
+        state = f"The broker is STILL RUNNING, because only an earlier run has seen it keep more. {advice}"
+        self._objections[broker] = message(self._goal, broker, findings, state)
+        self._record(broker, replace(start, findings=dict(findings)))
+
+    def _let_pass(self, broker: Server, findings: Mapping[str, str]) -> None:
+        for finding in findings.values():
             self._progress.warn(f"{broker}: it keeps less than the plan has announced: {finding}")
 
+        self._expectations.pop(broker, None)
         ledger = self._ledger()
-        expectations = dict(ledger.expectations)
-        last_answers = dict(ledger.last_answers)
-        del expectations[str(broker.id)]
-        if answer is None:
-            last_answers.pop(str(broker.id), None)
-        else:
-            configured = {**self._in_file(broker), **answer.stored}
-            last_answers[str(broker.id)] = LastAnswer(dict(answer.effective), configured)
-        self._save(replace(ledger, expectations=expectations, last_answers=last_answers))
+        others = {name: start for name, start in ledger.unverified.items() if name != str(broker.id)}
+        self._save(replace(ledger, unverified=others))
 
-    def _stop(self, brokers: Mapping[Server, Expectation], outdated: Collection[Server]) -> None:
+    def _stop(self, brokers: Mapping[Server, dict[str, str]]) -> None:
         """The stop comes first, so that a ledger that cannot be written does not leave a broker running."""
         for broker in brokers:
             self._progress.say(f"{broker}: stopping it, because it keeps less than the plan has announced")
         failures = self._hosts.hold(list(brokers))
 
-        messages = []
-        for broker, expectation in brokers.items():
-            self._record(broker, expectation)
+        for broker, findings in brokers.items():
+            start = UnverifiedStart(dict(self._expectations[broker].least.effective), findings)
+            self._record(broker, start)
             if broker in failures:
-                state = (
-                    f"The broker could NOT be stopped ({failures[broker]}): run `sudo systemctl stop "
-                    f"{broker.role.unit}` on {broker.host} now"
-                )
+                state = f"The broker could NOT be stopped ({failures[broker]}): {how_to_stop(broker)}"
             else:
                 state = "The broker's service is now stopped and disabled. Do not start it by hand"
-                if broker not in outdated:
-                    with suppress(StoppedError):  # The next run then starts the broker, and asks it again.
-                        self._record(broker, replace(expectation, inputs=self._inputs(broker)))
-            messages.append(_message(self._goal, broker, expectation, state))
-        raise ShorterRetentionError("\n".join(messages), list(brokers))
+                with suppress(StoppedError):  # The next run then starts the broker, and asks it again.
+                    self._record(broker, replace(start, inputs=self._inputs(broker)))
+            self._objections[broker] = message(self._goal, broker, findings, state)
+        raise ShorterRetentionError("\n".join(self._objections[broker] for broker in brokers), list(brokers))
 
-    def _in_file(self, broker: Server) -> Values:
-        return values_in_file(providers.resolved(self._shown_plan.resulting_setup(broker)))
+    def _configured(self, broker: Server, stored: Values) -> dict[str, str]:
+        """What the broker's new files and these stored defaults ask for, as far as that is known."""
+        values = {**values_in_file(wanted_properties(self._shown_plan, broker)), **stored}
+        return {key: value for key, value in values.items() if is_known(key, value)}
 
-    def _expectation(self, broker: Server) -> Expectation | None:
-        return self._ledger().expectations.get(str(broker.id))
+    def _unverified(self, broker: Server) -> UnverifiedStart | None:
+        return self._ledger().unverified.get(str(broker.id))
 
-    def _record(self, broker: Server, expectation: Expectation) -> None:
+    def _record(self, broker: Server, start: UnverifiedStart) -> None:
         ledger = self._ledger()
-        self._save(replace(ledger, expectations={**ledger.expectations, str(broker.id): expectation}))
+        self._save(replace(ledger, unverified={**ledger.unverified, str(broker.id): start}))
 
 
-def earlier_findings(goal: Goal, ledger: Ledger) -> Iterator[str]:
-    """The plan's lines about the brokers that an earlier run has stopped, even if this run accepts the finding."""
-    for broker, expectation in _with_findings(attrs.evolve(goal, accept=frozenset()), ledger):
-        yield (
-            f"{broker}: an earlier run has stopped it, because {'; '.join(expectation.findings.values())}. Unless it "
-            "starts with empty disks, the other replicas will delete what it has deleted: see "
-            "docs/lost-records.md#get-the-records-back"
-        )
+def _lowered(values: Values, limits: Values) -> dict[str, str]:
+    """The values, with each replaced by its limit if that limit keeps less."""
+    lower = {loss.key: limits[loss.key] for loss in certain_losses(values, limits)}
+    return {**values, **lower}
 
 
-def unasked_brokers(goal: Goal, ledger: Ledger) -> Iterator[str]:
-    """The warnings of a run that ends early."""
-    for broker in goal.brokers:
-        expectation = ledger.expectations.get(str(broker.id))
-        if expectation is not None and expectation.is_binding and not expectation.findings:
-            yield f"{broker}: the run has not seen with which retentions it starts. The next run asks that broker"
+def _in_words(losses: Iterable[Loss]) -> dict[str, str]:
+    return {loss.key: describe_loss(loss) for loss in losses}
 
 
-def _with_findings(goal: Goal, ledger: Ledger) -> Iterator[tuple[Server, Expectation]]:
-    for broker in goal.brokers:
-        expectation = ledger.expectations.get(str(broker.id))
-        if expectation is not None and _unaccepted(goal, expectation):
-            yield broker, expectation
-
-
-def _unaccepted(goal: Goal, expectation: Expectation) -> list[str]:
-    """The settings that `--accept` would have to name."""
-    found = [names for key, names in PROPERTIES_OF.items() if key in expectation.findings]
-    return [names[0] for names in found if goal.accept.isdisjoint(names)]
-
-
-def _presumed(plan: Plan, broker: Server, last: LastAnswer | None, of_peers: Sequence[Retentions]) -> Retentions:
-    """What a broker that does not answer has kept.
-
-    Its last answer counts unless the setting has been changed since, perhaps from another copy of the directory.
-    Otherwise, the least of its file's value and of the other brokers' values counts.
-    """
-    stored = stored_values(plan, broker)
-    setup = plan.former_setup(broker) or plan.goal.servers[broker]
-    values = _known({**values_in_file(providers.resolved(setup)), **stored})
-    own = {}
-    if last is not None:
-        own = {
-            key: value for key, value in last.effective.items() if values.get(key) in (None, last.configured.get(key))
-        }
-
-    for peer in of_peers:
-        lower = {loss.key: peer.effective[loss.key] for loss in certain_losses(values, peer.effective)}
-        values = {**peer.effective, **values, **lower}
-    return Retentions(values | own, stored)
-
-
-def _would_start_with_its_data(plan: Plan, broker: Server) -> bool:
-    found = plan.facts.found[broker]
-    return found.has_partitions and not found.is_running
+def _restarts_others(plan: Plan, broker: Server) -> bool:
+    others = [other for other in plan.brokers if other != broker and other in plan.switches]
+    return any(plan.facts.found[other].is_running for other in others)
 
 
 def _can_lose_records(plan: Plan, broker: Server) -> bool:
@@ -291,26 +339,5 @@ def _can_lose_records(plan: Plan, broker: Server) -> bool:
     return has_records(plan, broker) if broker in plan.switches else plan.facts.found[broker].has_partitions
 
 
-def _known(values: Values) -> dict[str, str]:
-    return {key: value for key, value in values.items() if is_known(key, value)}
-
-
 def _configs_of(stored: StoredDefaults, broker: Server) -> dict[str, str]:
     return {**stored.of_all_brokers, **stored.of_broker.get(broker.id, {})}
-
-
-def _message(goal: Goal, broker: Server, expectation: Expectation, state: str) -> str:
-    settings = ",".join(_unaccepted(goal, expectation))
-    directories = " and ".join(goal.servers[broker].directories)
-    return (
-        f"{broker}: it keeps less than the plan has announced: {'; '.join(expectation.findings.values())}. {state}.\n"
-        "It may already have deleted such records in topics without their own value. The other replicas keep them "
-        "until a broker with that value leads. To get them back:\n"
-        "1. Correct the cause on all hosts. Look at the service's --override options and environment, at config "
-        "providers, and in the broker's log for stored defaults that it has rejected.\n"
-        "2. Check that `yakt partition list --leaderless` lists nothing. Otherwise this broker may have the only "
-        "copy of a partition: leave its data in place, and see docs/lost-records.md#get-the-records-back.\n"
-        f"3. On {broker.host}, move everything out of {directories}.\n"
-        f"4. Repeat the command with --empty-disk {broker.host}. The broker then copies all records again.\n"
-        f"If you mean the new value, repeat the command with --accept {settings} instead."
-    )

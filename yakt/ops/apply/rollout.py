@@ -119,7 +119,6 @@ class Rollout:
             self._repair_voters,
             self._change_voters,
             self._switch_voters,
-            self._guard.require_corrections,
             self._start_brokers,
             self._resume_roll,
             self._roll_brokers,
@@ -289,28 +288,33 @@ class Rollout:
         moved_ids = {server.id for server in plan.retirements}
         stopped = [broker for broker in plan.brokers if not plan.facts.found[broker].is_running]
         serving = [broker for broker in plan.brokers if broker not in stopped and quorum.is_serving(broker.id)]
-        self._guard.judge(serving, are_back=True, outdated=plan.switches)
-        self._start_and_await(plan, [broker for broker in stopped if broker.id not in moved_ids])
+        self._guard.judge(serving, are_back=True)
+        barred = self._guard.must_stay_down(plan)
+        startable = [broker for broker in stopped if broker not in barred]
+        self._start_and_await(plan, [broker for broker in startable if broker.id not in moved_ids])
 
         # Fenced brokers may be about to return, or be the only ones with records in memory, so they take turns.
         for broker in plan.brokers:
             if broker in stopped or quorum.is_serving(broker.id):
                 continue
             if broker in plan.switches and not self._quorum().is_serving(broker.id):
+                self._guard.require_no_objection()
                 self._start_and_await(plan, [broker])
             else:
                 self._await_brokers([broker], earlier={})
 
         # A broker that is down moves first, because stopping another may not be safe without it.
         for broker in sorted(plan.brokers, key=lambda broker: quorum.is_serving(broker.id)):
-            if broker.id in moved_ids:
+            if broker.id in moved_ids and broker not in barred:
                 self._move_broker(plan, broker)
+        self._guard.require_no_objection()
 
     def _move_broker(self, plan: Plan, broker: Server) -> None:
         has_arrived = plan.facts.found[broker].is_running
         for old in plan.retirements:
             if old.id == broker.id:
                 if plan.facts.found[old].is_running and not has_arrived:
+                    self._guard.require_no_objection()
                     self._progress.wait(f"a safe moment to stop {old}", partial(self._cluster.require_dispensable, old))
                 self._retire(plan, old)
         if not has_arrived:
@@ -446,7 +450,7 @@ class Rollout:
         skipped_ids = members & {*(server.id for server in plan.left_out), *self._goal.removed_ids}
         self._progress.say(f"Restarting the brokers on {', '.join(broker.host for broker in brokers)} with yakt roll")
         try:
-            self._roller.roll(brokers, skipped_ids, partial(self._guard.expect, plan), self._guard.judge)
+            self._roller.roll(brokers, skipped_ids, partial(self._guard.expect, plan), self._guard.judge_in_roll)
         except ShorterRetentionError as loss:
             self._judge_rest_of_round(brokers, quorum, loss)
             raise

@@ -36,27 +36,29 @@ class OwnFile(NamedTuple):
         return f"{self.host}\0{self.path}\0{self.text}"
 
 
-class Expectation(msgspec.Struct, frozen=True):
-    """What a broker must keep after its start. The keys are those of `yakt.metadata.retention`."""
+class UnverifiedStart(msgspec.Struct, frozen=True):
+    """A start after which no run has seen the broker keep enough. The keys are those of `yakt.metadata.retention`."""
+
+    least: dict[str, str]
+    """What the run that made the start expected the broker to keep."""
+    findings: dict[str, str] = {}
+    """The losses that a run has seen, in words."""
+    inputs: str = ""
+    """A digest of all that the broker was known to read when a run stopped it."""
+
+
+class _OldStart(msgspec.Struct, frozen=True):
+    """An `UnverifiedStart` as YAKt 0.12.0 has stored it."""
 
     effective: dict[str, str]
-    """The broker's defaults before the start."""
-    stored: dict[str, str]
-    """The stored defaults at that time."""
     is_binding: bool
-    """False if the broker has no records, or if only files tell what it has kept. A loss then gets only a warning."""
     announced: dict[str, str] = {}
     findings: dict[str, str] = {}
-    """The losses for which a run has stopped the broker, in words."""
     inputs: str = ""
-    """A digest of all that the broker was known to read when it was stopped."""
 
 
-class LastAnswer(msgspec.Struct, frozen=True):
-    """A broker's defaults after its last start, and what its file and the stored defaults said at that time."""
-
-    effective: dict[str, str]
-    configured: dict[str, str]
+class _OldLedger(msgspec.Struct, frozen=True):
+    expectations: dict[str, _OldStart] = {}
 
 
 class Ledger(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,9 +74,8 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     """The removed nodes and moved brokers whose old hosts need no further visit."""
     stage: str | None = None
     """The stage of the rotation that the last complete run has found on all hosts."""
-    expectations: dict[str, Expectation] = {}
-    """By the ids of the brokers that have yet to meet them. YAKt 0.11.0 ignores this field and the next."""
-    last_answers: dict[str, LastAnswer] = {}
+    unverified: dict[str, UnverifiedStart] = {}
+    """By the brokers' ids. YAKt 0.12.0 and earlier ignore this field."""
 
     @property
     def is_applied(self) -> bool:
@@ -104,7 +105,13 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
 
 def load(directory: Path) -> Ledger:
     """Raises ConfigError."""
-    return disk.load(directory / LEDGER, Ledger) or Ledger()
+    ledger = disk.load(directory / LEDGER, Ledger) or Ledger()
+    old = disk.load(directory / LEDGER, _OldLedger) or _OldLedger()
+    unverified = dict(ledger.unverified)
+    for broker_id, start in old.expectations.items():
+        if start.is_binding:
+            unverified[broker_id] = UnverifiedStart(start.effective | start.announced, start.findings, start.inputs)
+    return replace(ledger, unverified=unverified)
 
 
 def store(directory: Path, ledger: Ledger) -> None:

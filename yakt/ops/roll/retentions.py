@@ -100,10 +100,19 @@ class RetentionWarnings:
             return
         for broker_id in sorted(self._before.keys() & broker_ids):
             before = self._before.pop(broker_id)
-            for loss in losses_by_restart(before, await self._ask(broker_id) or before, {}):
+            after = await self._ask(broker_id) or before
+            unexplained = losses_by_restart(before, after, {})
+            for loss in certain_losses(before.effective, after.effective):
+                text = f"broker {broker_id} keeps less since its restart: {describe_loss(loss)}"
+                if loss not in unexplained:
+                    # Only the quorum could confirm the change, and a roll may reach nothing but brokers.
+                    text += (
+                        ". The broker reports a changed dynamic config, but a starting broker can also revive a "
+                        "deleted one, or reject a stored one"
+                    )
                 self._report.warn_once(
-                    f"broker {broker_id} keeps less since its restart: {describe_loss(loss)}. If you do not mean "
-                    "that, stop this roll and that broker now: see docs/lost-records.md#a-restart-shortens-a-retention"
+                    f"{text}. If you do not mean that, stop this roll and that broker now: see "
+                    "docs/lost-records.md#a-restart-shortens-a-retention"
                 )
 
     async def _ask(self, broker_id: int) -> Retentions | None:
