@@ -46,7 +46,7 @@ class History:
             for broker_id in self.random.sample(BROKER_IDS, self.random.randint(1, 3)):
                 world.crash(world.at(broker_id))
         if self.has_hidden_causes:
-            world.override_ms = DAY_MS if self.happens(0.2) else None
+            world.override_ms = DAY_MS if self.happens(0.3) else None
             unit(world, 12).snapshot_ms = DAY_MS if self.happens(0.2) else None
 
     def pulled(self, directory):
@@ -60,9 +60,9 @@ class History:
         if self.happens(0.8):
             self.pulled(directory)
         if self.happens(0.4):
-            steps = count(self.random.randrange(60), -1)
+            steps = count(self.random.randrange(self.random.choice([12, 40])), -1)
             fault = self.random.choice([interrupt, interrupt, lambda: world.no_ssh.add("b2")])
-            world.at_step = lambda: next(steps) or fault()
+            world.at_step = lambda: not world.actions or next(steps) or fault()
         accept = [RETENTION] if self.happens(0.1) else []
         brokers = [server for server in world.serving() if server.role == BROKER]
         healthy = [broker for broker in brokers if not keeps_less_than_configured(world, broker)]

@@ -211,13 +211,6 @@ class RetentionGuard:
         if to_stop:
             self._stop(to_stop)
 
-    def judge_in_roll(self, brokers: Sequence[Server], *, are_back: bool) -> None:
-        """`judge`, which also ends the roll at the first objection."""
-        has_ended = bool(self._objections)
-        self.judge(brokers, are_back=are_back)
-        if not has_ended:
-            self.require_no_objection()
-
     def is_unjudged(self, broker: Server) -> bool:
         """Whether a run has started the broker, and this run has neither let it pass nor objected to it."""
         was_started = broker in self._expectations or self._unverified(broker) is not None

@@ -450,7 +450,7 @@ class Rollout:
         skipped_ids = members & {*(server.id for server in plan.left_out), *self._goal.removed_ids}
         self._progress.say(f"Restarting the brokers on {', '.join(broker.host for broker in brokers)} with yakt roll")
         try:
-            self._roller.roll(brokers, skipped_ids, partial(self._guard.expect, plan), self._guard.judge_in_roll)
+            self._roller.roll(brokers, skipped_ids, partial(self._guard.expect, plan), self._guard.judge)
         except ShorterRetentionError as loss:
             self._judge_rest_of_round(brokers, quorum, loss)
             raise
