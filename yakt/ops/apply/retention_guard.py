@@ -22,10 +22,11 @@ import attrs
 from msgspec.structs import replace
 
 from yakt.metadata.retention import KEY_OF, PROPERTIES_OF, Loss, Values, is_known, values_in_file
-from yakt.ops.apply.checks.broker_values import has_records, stored_values, wanted_properties
+from yakt.ops.apply.checks import providers
+from yakt.ops.apply.checks.broker_values import has_records, stored_values
 from yakt.ops.apply.checks.lost_records import announced_values
 from yakt.ops.apply.facts import Service, StoredDefaults
-from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.apply.held_brokers import findings_of, how_to_stop, is_held, message, unaccepted
 from yakt.ops.apply.plan import Plan
 from yakt.ops.apply.ports import Brokers, Cluster, Hosts, NotYetError, Progress, ShorterRetentionError, StoppedError
@@ -146,7 +147,7 @@ class RetentionGuard:
         of_peers = self._ask_peers(plan, brokers) if len(answers) < len(new) else {}
 
         for broker in new:
-            before = answers.get(broker) or self._presumed(plan, broker, of_peers)
+            before = answers.get(broker) or _presumed(plan, broker, of_peers)
             announced = self._announced(plan, broker, before.stored)
             least = _lowered(before.effective, announced)
             is_binding = bool(broker in answers or of_peers) and _can_lose_records(plan, broker)
@@ -170,17 +171,9 @@ class RetentionGuard:
             most = {**answer.effective, **most, **higher}
         return most
 
-    def _presumed(self, plan: Plan, broker: Server, of_peers: Values) -> Retentions:
-        """A broker that cannot be asked must keep what it is configured to keep, but no more than its peers do."""
-        stored = stored_values(plan, broker)
-        configured = self._configured(broker, stored)
-
-        # Two cleanup policies can each lose what the other keeps, so the broker's own is applied last.
-        return Retentions(_lowered({**configured, **of_peers}, configured), stored)
-
     def _announced(self, plan: Plan, broker: Server, stored: Values) -> Values:
         if not _can_lose_records(plan, broker):  # The plan names no loss where there is nothing to lose.
-            return self._configured(broker, stored)
+            return _configured(plan.resulting_setup(broker), stored)
 
         # Somebody may have deleted a stored default that hid the file's new value when the plan was made.
         configs = {PROPERTIES_OF[key][0]: value for key, value in stored.items()}
@@ -234,7 +227,7 @@ class RetentionGuard:
             if answer.stored != least.stored and not is_last_attempt:
                 raise
             stored = least.stored or stored_values(self._shown_plan, broker)
-        configured = self._configured(broker, stored)
+        configured = _configured(self._running_setup(broker), stored)
 
         unannounced = _in_words(losses_by_restart(least, Retentions(answer.effective, stored), configured))
         if is_binding and unaccepted(self._goal, unannounced):
@@ -299,10 +292,11 @@ class RetentionGuard:
             self._objections[broker] = message(self._goal, broker, findings, state)
         raise ShorterRetentionError("\n".join(self._objections[broker] for broker in brokers), list(brokers))
 
-    def _configured(self, broker: Server, stored: Values) -> dict[str, str]:
-        """What the broker's new files and these stored defaults ask for, as far as that is known."""
-        values = {**values_in_file(wanted_properties(self._shown_plan, broker)), **stored}
-        return {key: value for key, value in values.items() if is_known(key, value)}
+    def _running_setup(self, broker: Server) -> Setup:
+        """A broker that this run has not started runs with its host's files, which another copy may have installed."""
+        if broker in self._expectations:
+            return self._shown_plan.resulting_setup(broker)
+        return self._shown_plan.facts.found[broker].setup
 
     def _unverified(self, broker: Server) -> UnverifiedStart | None:
         return self._ledger().unverified.get(str(broker.id))
@@ -310,6 +304,21 @@ class RetentionGuard:
     def _record(self, broker: Server, start: UnverifiedStart) -> None:
         ledger = self._ledger()
         self._save(replace(ledger, unverified={**ledger.unverified, str(broker.id): start}))
+
+
+def _presumed(plan: Plan, broker: Server, of_peers: Values) -> Retentions:
+    """A broker that cannot be asked must keep what it is configured to keep, but no more than its peers do."""
+    stored = stored_values(plan, broker)
+    configured = _configured(plan.resulting_setup(broker), stored)
+
+    # Two cleanup policies can each lose what the other keeps, so the broker's own is applied last.
+    return Retentions(_lowered({**configured, **of_peers}, configured), stored)
+
+
+def _configured(setup: Setup, stored: Values) -> dict[str, str]:
+    """What these files and stored defaults ask for, as far as that is known."""
+    values = {**values_in_file(providers.resolved(setup)), **stored}
+    return {key: value for key, value in values.items() if is_known(key, value)}
 
 
 def _lowered(values: Values, limits: Values) -> dict[str, str]:
