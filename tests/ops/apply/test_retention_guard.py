@@ -9,6 +9,7 @@ from tests.ops.apply import model
 from tests.ops.apply.model import DAY_MS, RETENTION, Copy, World, interrupt
 from tests.ops.apply.modelled_runs import ROLL, done, unit
 from yakt.ops.apply import held_brokers
+from yakt.ops.apply.facts import Service
 from yakt.ops.apply.ports import NotYetError
 from yakt.ops.directory import ledger
 from yakt.ops.directory.installation import BROKER
@@ -40,7 +41,7 @@ def stopped(world, directory, **options):
 def held_back(world, directory):
     problem = world.apply(directory)
     assert "STILL RUNNING" in problem
-    assert "`sudo systemctl stop kafka`" in problem
+    assert "`sudo touch /etc/kafka/.retired; sudo systemctl disable --now kafka`" in problem
     return of_brokers(world.actions)
 
 
@@ -270,12 +271,51 @@ def test_all_brokers_of_a_parallel_round_are_judged(monkeypatch):
     assert of_brokers(world.actions)[2:] == ["hold 11", "hold 12"]
 
 
-def test_a_start_without_any_running_broker_gets_only_warnings():
+def test_a_shortening_after_a_power_cut_fails_the_run_but_stops_no_broker():
     world, directory = renewed()
     crash(world, BROKER_IDS)
     world.override_ms = DAY_MS
-    done(world, directory)
+    assert held_back(world, directory) == ["start 11", "start 12", "start 13"]
     assert sum("1 day instead of 365 days" in warning for warning in world.warnings) == 3
+
+
+@pytest.mark.parametrize("is_started_by_hand", [False, True])
+def test_a_known_shortening_does_not_reach_the_last_complete_replicas(is_started_by_hand):
+    world, directory = held()
+    if is_started_by_hand:
+        world.start(world.at(11))
+        world.end_faults()
+    crash(world, [12, 13])
+    assert stopped(world, directory, is_unattended=True) == ["start 12", "start 13", "hold 12", "hold 13"]
+
+
+def test_an_accepted_override_of_one_broker_is_tolerated_until_it_is_removed():
+    world, directory = renewed()
+    directory.renewal -= 1
+    for override_ms, accept in (30 * DAY_MS, [RETENTION]), (30 * DAY_MS, []), (None, []):
+        crash(world, [11])
+        world.override_ms = override_ms
+        assert done(world, directory, accept=accept) == ["start 11"]
+    crash(world, [11])
+    world.override_ms = 30 * DAY_MS
+    assert stopped(world, directory) == ["start 11", "hold 11"]
+
+
+def test_a_broker_that_loses_a_longer_override_while_it_is_down_gets_a_warning():
+    world, directory = renewed(override_ms=1000 * DAY_MS)
+    directory.renewal -= 1
+    world.override_ms = None
+    crash(world, [11])
+    done(world, directory)
+    assert ["365 days instead of 1000 days" in warning for warning in world.warnings] == [True]
+
+
+def test_a_broker_that_another_copy_has_repaired_is_started_after_a_crash():
+    world, directory = held()
+    world.override_ms = None
+    done(world, other_copy(directory))
+    crash(world, [11])
+    assert of_brokers(done(world, directory, is_unattended=True))[0] == "start 11"
 
 
 def test_the_loss_of_an_override_that_kept_more_than_the_file_is_a_hidden_shortening():
@@ -315,8 +355,10 @@ def test_the_advice_for_a_broker_that_is_left_running_leads_to_a_complete_run(br
     unit(world, broker_id).snapshot_ms = DAY_MS
     interrupt_after_start(world, directory, broker_id)
     assert held_back(world, directory) == []
+    unit(world, broker_id).service = Service.RETIRED
     crash(world, [broker_id])
     assert stopped(world, directory, is_unattended=True) == []
+    assert stopped(world, other_copy(directory), is_unattended=True) == []
     unit(world, broker_id).disks.clear()
     done(world, directory, is_unattended=True, empty_disk=[world.at(broker_id).host])
 
@@ -412,7 +454,8 @@ def test_a_ledger_of_0_12_0_keeps_its_finding(tmp_path):
         "12": old | {"announced": month},
         "13": old | {"is_binding": False},
     }
-    last_answers = {"11": {"effective": year, "configured": year}}
+    last_answers = {"11": {"effective": year, "configured": year}, "12": {"effective": month, "configured": year}}
     (tmp_path / LEDGER).parent.mkdir()
     (tmp_path / LEDGER).write_text(json.dumps({"expectations": expectations, "last_answers": last_answers}))
     assert ledger.load(tmp_path).unverified == {"11": start, "12": ledger.UnverifiedStart(month)}
+    assert ledger.load(tmp_path).tolerated == {"12": month}

@@ -60,14 +60,15 @@ def unasked_brokers(goal: Goal, ledger: Ledger) -> Iterator[str]:
 
 
 def how_to_stop(broker: Server) -> str:
-    """The advice for a broker that the run leaves running."""
-    return f"run `sudo systemctl stop {broker.role.unit}` on {broker.host} now"
+    """The advice for a broker that the run leaves running. The mark tells all copies why the service is disabled."""
+    role = broker.role
+    return f"run `sudo touch {role.retired_mark}; sudo {role.disable}` on {broker.host} now"
 
 
 def message(goal: Goal, broker: Server, findings: Mapping[str, str], state: str) -> str:
     """The loss, the broker's state and the whole remedy. `findings` is empty if only the host's mark is known."""
     losses = "; ".join(findings.values()) or "a run from another copy of the directory has stopped it for that reason"
-    settings = ",".join(unaccepted(goal, findings)) or "and the setting that the other run has named"
+    settings = ",".join(unaccepted(goal, findings)) or "and the shorter setting, such as log.retention.ms,"
     directories = " and ".join(goal.servers[broker].directories)
     return (
         f"{broker}: it keeps less than the plan has announced: {losses}. {state}.\n"

@@ -11,7 +11,8 @@ have shortened a retention on purpose. So expectations exist only in memory.
 
 The ledger has each start until the broker has passed, so that no interruption makes a shorter retention the new
 normal. Such an entry stops nothing. It can lead to an *objection*, with which the run still starts the other brokers
-that are down, but restarts none.
+that are down, but restarts none. If a broker passes although it keeps less than its files say, the ledger keeps that
+value, which can only excuse a later start.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -43,7 +44,7 @@ class _Expectation(NamedTuple):
     least: Retentions
     """What the broker must keep, and the stored defaults before its start."""
     is_binding: bool
-    """False if the broker has no records, or if no broker has answered. A loss then stops nothing."""
+    """False if the broker has no records, or if nothing but its files speaks for `least`. A loss then stops nothing."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -71,7 +72,7 @@ class RetentionGuard:
         """Ask the brokers that have not passed in an earlier run."""
         plan = self._shown_plan
         running = [broker for broker in plan.brokers if plan.facts.found[broker].is_running]
-        for broker in running:
+        for broker in plan.brokers:
             start = self._unverified(broker)
             if start is not None and start.inputs and plan.facts.found[broker].service == Service.ENABLED:
                 # This copy has disabled the service, so somebody else has dealt with the findings.
@@ -120,7 +121,7 @@ class RetentionGuard:
         if findings := findings_of(broker, self._ledger()):
             return bool(unaccepted(self._goal, findings))
 
-        # The host's mark names no setting. If the user accepts the wrong one, the broker is stopped again.
+        # The host's mark names no setting. So any accepted retention counts as the decision to start the broker.
         found = plan.facts.found.get(broker)
         return found is not None and is_held(broker, found) and self._goal.accept.isdisjoint(KEY_OF)
 
@@ -144,20 +145,40 @@ class RetentionGuard:
         answers, failures = self._brokers.retentions(running, is_patient=True)
         for broker, why in failures.items():
             self._progress.warn(f"{broker}: it could not be asked for its retentions before its restart: {why}")
-        of_peers = self._ask_peers(plan, brokers) if len(answers) < len(new) else {}
+
+        # The cause of one broker's loss may be on every host. That broker is then no measure for the others, and
+        # those may have the last complete replicas, so they must keep what their files say even without a witness.
+        faulty = [broker for broker in self._goal.brokers if self._needs_correction(plan, broker)]
+        of_peers = self._ask_peers(plan, [*brokers, *faulty]) if len(answers) < len(new) else {}
 
         for broker in new:
-            before = answers.get(broker) or _presumed(plan, broker, of_peers)
+            before = answers.get(broker) or self._presume(plan, broker, of_peers)
             announced = self._announced(plan, broker, before.stored)
             least = _lowered(before.effective, announced)
-            is_binding = bool(broker in answers or of_peers) and _can_lose_records(plan, broker)
+            is_binding = bool(broker in answers or of_peers or faulty) and _can_lose_records(plan, broker)
             self._expectations[broker] = _Expectation(Retentions(least, before.stored), is_binding)
             self._objections.pop(broker, None)
 
             if earlier := self._unverified(broker):
                 self._record(broker, UnverifiedStart(_lowered(earlier.least, announced), earlier.findings))
-            elif is_binding:
+            elif _can_lose_records(plan, broker):
                 self._record(broker, UnverifiedStart(least))
+
+    def _presume(self, plan: Plan, broker: Server, of_peers: Values) -> Retentions:
+        """A broker that cannot be asked must keep what it is configured to keep, but no more than its peers do."""
+        stored = stored_values(plan, broker)
+        configured = _configured(plan.resulting_setup(broker), stored)
+
+        # The peers may have an override that this broker has lost, or files that a run has yet to replace.
+        for loss in certain_losses(_lowered(of_peers, self._announced(plan, broker, stored)), configured):
+            self._progress.warn(
+                f"{broker}: its files keep less than the running brokers: {describe_loss(loss)}. Unless you mean "
+                f"that, or its service overrides the files, {how_to_stop(broker)}"
+            )
+
+        # Two cleanup policies can each lose what the other keeps, so the broker's own is applied last.
+        least = _lowered({**configured, **of_peers}, configured)
+        return Retentions(_lowered(least, self._ledger().tolerated.get(str(broker.id), {})), stored)
 
     def _ask_peers(self, plan: Plan, brokers: Sequence[Server]) -> Values:
         """The most that some of the other brokers keep. Empty if none answers."""
@@ -217,6 +238,7 @@ class RetentionGuard:
         below_expected = certain_losses(least.effective, answer.effective)
         below_recorded = certain_losses(start.least, answer.effective)
         if not below_expected and not below_recorded:
+            self._tolerate(broker, answer)
             self._let_pass(broker, {})
             return {}
 
@@ -238,9 +260,11 @@ class RetentionGuard:
         intended = configured.keys() - _in_words(certain_losses(configured, answer.effective)).keys()
         intended |= _in_words(below_expected).keys() - unannounced.keys()
         findings = _in_words(loss for loss in below_recorded if loss.key in start.findings or loss.key not in intended)
-        if unaccepted(self._goal, findings) and not self._has_reached_all(broker, answer):
+        is_new = bool(unannounced)
+        if unaccepted(self._goal, findings) and (is_new or not self._has_reached_all(broker, answer)):
             self._conclude(broker, findings)
         else:
+            self._tolerate(broker, answer)
             self._let_pass(broker, findings | unannounced)
         return {}
 
@@ -261,9 +285,19 @@ class RetentionGuard:
         # The run may go on for long with the nodes, so the user hears of this at once.
         advice = f"Unless you mean that, {how_to_stop(broker)}"
         self._progress.warn(f"{broker}: {'; '.join(findings.values())}. {advice}")
-        state = f"The broker is STILL RUNNING, because only an earlier run has seen it keep more. {advice}"
+        state = f"The broker is STILL RUNNING, because this run has not seen it keep more. {advice}"
         self._objections[broker] = message(self._goal, broker, findings, state)
         self._record(broker, replace(start, findings=dict(findings)))
+
+    def _tolerate(self, broker: Server, answer: Retentions) -> None:
+        """Remember where a passing broker keeps less than its files say, as it does with an intended override."""
+        configured = _configured(self._running_setup(broker), answer.stored)
+        ledger = self._ledger()
+        tolerated = {name: values for name, values in ledger.tolerated.items() if name != str(broker.id)}
+        for loss in certain_losses(configured, answer.effective):
+            tolerated.setdefault(str(broker.id), {})[loss.key] = answer.effective[loss.key]
+        if tolerated != ledger.tolerated:
+            self._save(replace(ledger, tolerated=tolerated))
 
     def _let_pass(self, broker: Server, findings: Mapping[str, str]) -> None:
         for finding in findings.values():
@@ -304,15 +338,6 @@ class RetentionGuard:
     def _record(self, broker: Server, start: UnverifiedStart) -> None:
         ledger = self._ledger()
         self._save(replace(ledger, unverified={**ledger.unverified, str(broker.id): start}))
-
-
-def _presumed(plan: Plan, broker: Server, of_peers: Values) -> Retentions:
-    """A broker that cannot be asked must keep what it is configured to keep, but no more than its peers do."""
-    stored = stored_values(plan, broker)
-    configured = _configured(plan.resulting_setup(broker), stored)
-
-    # Two cleanup policies can each lose what the other keeps, so the broker's own is applied last.
-    return Retentions(_lowered({**configured, **of_peers}, configured), stored)
 
 
 def _configured(setup: Setup, stored: Values) -> dict[str, str]:

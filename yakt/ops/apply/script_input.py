@@ -55,7 +55,7 @@ def for_server(goal: Goal, server: Server, run_id: str) -> str:
         "NEEDED_FILES": _list(_needed_from_host(wanted)),
         "READ_AT_START": role.settings if role == NODE else _list(role.files(server.id)),
         "MACHINE_RECORD": installation.machine_record(server.id),
-        "RETIRED": role.config / ".retired",
+        "RETIRED": role.retired_mark,
         "RUN": RUN,
         "STAGE": stage,
         "STAMP": RUN / f"{role.unit}.started",

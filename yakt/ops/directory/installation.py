@@ -35,6 +35,11 @@ class Role(NamedTuple):
         return Path(f"/etc/systemd/system/{self.unit}.service")
 
     @property
+    def retired_mark(self) -> Path:
+        """The file that lets `yakt apply` enable a disabled service again."""
+        return self.config / ".retired"
+
+    @property
     def disable(self) -> str:
         """The command that stops the service for good."""
         return f"systemctl disable --now {self.unit}"

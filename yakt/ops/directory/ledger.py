@@ -57,8 +57,16 @@ class _OldStart(msgspec.Struct, frozen=True):
     inputs: str = ""
 
 
+class _OldAnswer(msgspec.Struct, frozen=True):
+    """A broker's defaults after its last start by YAKt 0.12.0, and what its files said at that time."""
+
+    effective: dict[str, str]
+    configured: dict[str, str]
+
+
 class _OldLedger(msgspec.Struct, frozen=True):
     expectations: dict[str, _OldStart] = {}
+    last_answers: dict[str, _OldAnswer] = {}
 
 
 class Ledger(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,7 +83,9 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     stage: str | None = None
     """The stage of the rotation that the last complete run has found on all hosts."""
     unverified: dict[str, UnverifiedStart] = {}
-    """By the brokers' ids. YAKt 0.12.0 and earlier ignore this field."""
+    """By the brokers' ids. YAKt 0.12.0 and earlier ignore this field and the next."""
+    tolerated: dict[str, dict[str, str]] = {}
+    """The retentions with which a broker has passed although its files ask for more. Most clusters have none."""
 
     @property
     def is_applied(self) -> bool:
@@ -111,7 +121,12 @@ def load(directory: Path) -> Ledger:
     for broker_id, start in old.expectations.items():
         if start.is_binding:
             unverified[broker_id] = UnverifiedStart(start.effective | start.announced, start.findings, start.inputs)
-    return replace(ledger, unverified=unverified)
+
+    tolerated = dict(ledger.tolerated)
+    for broker_id, answer in old.last_answers.items():
+        if overrides := dict(answer.effective.items() - answer.configured.items()):
+            tolerated[broker_id] = overrides
+    return replace(ledger, unverified=unverified, tolerated=tolerated)
 
 
 def store(directory: Path, ledger: Ledger) -> None:
