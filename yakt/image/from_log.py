@@ -44,7 +44,14 @@ def replay(image: MetadataImage, batch: BatchOrRun, end_offset: int | None = Non
     if end - start < batch.count:
         part = slice(start - base_offset, end - base_offset)
         records, values = records[part], values[part]
-    return image.replay(start, batch.leader_epoch, timestamp_ms(batch.body), records, values)
+
+    # The earlier part of this batch may have the configs of a topic that this part creates.
+    callers_offset = image.batch_offset
+    if image.leftovers.by_topic:
+        image.batch_offset = base_offset
+    changes = image.replay(start, batch.leader_epoch, timestamp_ms(batch.body), records, values)
+    image.batch_offset = callers_offset
+    return changes
 
 
 def _replay_run(image: MetadataImage, run: NoOpRun) -> None:

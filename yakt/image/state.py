@@ -6,6 +6,7 @@ from math import inf
 
 from yakt.batch import KRaftVersion, Voters
 from yakt.ids import Uuid
+from yakt.image.leftovers import Leftovers
 from yakt.image.partition_table import Partitions
 from yakt.image.row_records import OPTIONAL_SHIFT
 from yakt.image.shared_values import SharedValues
@@ -89,6 +90,8 @@ class State(ABC):
     """How many more unknown names may be compared with all existing ones to suggest the right name."""
     operation_offset: int = 0
     """Where the operation that is being replayed starts: at a record with an origin, or else with its batch."""
+    leftovers: Leftovers | None = None
+    """None in the active controller's delta, which never has a config before its topic."""
     shared: SharedValues
     transaction: list[tuple[int, Record]] | None
     """The records of an open transaction with their offsets, which have no effect yet; None if none is open."""

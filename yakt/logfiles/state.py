@@ -21,6 +21,7 @@ from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.logfiles.files import LogFileError, OpenFile, as_text
 from yakt.logfiles.findings import FileFinding, dropped_configs
 from yakt.logfiles.held_files import HeldFiles, hold_files
+from yakt.logfiles.leftovers import SnapshotCheck, drop_inherited, dropped_warnings
 from yakt.logfiles.store import HeldStore
 from yakt.metadata.moments import Time
 from yakt.metadata.reasons import ReasonCode
@@ -40,6 +41,7 @@ class StateOfFiles:
     image: MetadataImage
     findings: list[FileFinding]
     old_images: OldImages = attrs.Factory(OldImages)
+    snapshot_check: SnapshotCheck = attrs.Factory(SnapshotCheck)
 
     @property
     def end_offset(self) -> Offset:
@@ -119,10 +121,12 @@ def load_snapshot(
 
 def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool) -> StateOfFiles:
     image = MetadataImage(lenient=lenient)
+    snapshot_check = SnapshotCheck()
     if store.snapshots:
         snapshot_id, size = store.snapshots[-1]
         file, count_bytes = dict(files.snapshots)[snapshot_id], progress_counter(report, "loading the snapshot", size)
         image = load_snapshot([file], snapshot_id, count_bytes, lenient=lenient).image
+        snapshot_check = drop_inherited(files, snapshot_id, image)
     elif files.formatted and not store.end_offset:
         image = load_snapshot(files.formatted, BOOTSTRAP_SNAPSHOT_ID, lenient=lenient).image
     count_records = progress_counter(report, "replaying the log", store.end_offset - image.end_offset)
@@ -136,13 +140,14 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
             raise LogFileError(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
     findings = [_dated(finding, files, image) for finding in store.findings]
     findings += dropped_configs(image)
+    findings += [FileFinding(ReasonCode.LEFTOVER_CONFIGS, text, "none") for text in dropped_warnings(image)]
     if image.transaction is not None:
         text = (
             f"the log ends inside a transaction of Kafka's controllers, whose {len(image.transaction)} records were "
             "ignored: a later copy of the log shows whether it was committed"
         )
         findings.append(FileFinding(ReasonCode.OPEN_TRANSACTION, text, "unsure"))
-    return StateOfFiles(files, store, image, findings)
+    return StateOfFiles(files, store, image, findings, snapshot_check=snapshot_check)
 
 
 def _dated(finding: FileFinding, files: HeldFiles, image: MetadataImage) -> FileFinding:

@@ -96,6 +96,7 @@ class ReasonCode(StrEnum):
     SNAPSHOT_MISFITS = auto()
     SNAPSHOT_MISNAMED = auto()
     PARTIAL_BACKUP = auto()
+    LEFTOVER_CONFIGS = auto()
     OPEN_TRANSACTION = auto()
 
 

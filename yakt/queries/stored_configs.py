@@ -24,7 +24,6 @@ def unreadable_topic_configs(image: MetadataImage, sees_topic: Callable[[str], b
         for key, topics in sorted(image.config_table.invalid_topics.items())
         if can_3_9_join or key not in ONLY_IN_3_9
         for topic in topics
-        if image.topics.get(topic) is not None  # Kafka 3.3 keeps the configs of topics that it has refused.
     )
     for key, topic, count in islice(found, REASONS_MAX):
         if sees_topic(topic):

@@ -10,9 +10,12 @@ from pathlib import Path
 
 from yakt.batch import RecordBatch
 from yakt.errors import CodecError, StorageError
+from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import obstacles_to_moving
-from yakt.logfiles.files import UnreadableError
+from yakt.logfiles import leftovers
+from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.held_files import HeldFiles, hold_files
+from yakt.logfiles.state import whole_state
 from yakt.logfiles.stretches import Break, scan
 from yakt.metadata.codec import decode_values
 from yakt.metadata.features import METADATA_VERSION
@@ -23,7 +26,8 @@ from yakt.storage.snapshots import checked_batches
 
 
 def check_movable(directory: Path) -> None:
-    """Raise StorageError if the log ends at too low a metadata.version, or during a migration from ZooKeeper.
+    """Raise StorageError if the log ends at too low a metadata.version, or during a migration from ZooKeeper, or if
+    a topic in the snapshot has inherited the configs of a deleted one.
 
     A log that a node of YAKt has written to is not refused, since that would only leave its cluster without a quorum.
     """
@@ -38,8 +42,26 @@ def check_movable(directory: Path) -> None:
                 migration_state = record.zk_migration_state
             elif isinstance(record, RegisterBrokerRecord):
                 has_brokers = True
-    if obstacles := list(obstacles_to_moving(level, migration_state, has_brokers=has_brokers)):
+    obstacles = list(obstacles_to_moving(level, migration_state, has_brokers=has_brokers))
+    obstacles += _inherited_configs(directory)
+    if obstacles:
         raise StorageError("\n".join(f"{directory}: {obstacle}. Nothing was changed" for obstacle in obstacles))
+
+
+def leftover_warnings(image: MetadataImage) -> list[str]:
+    """What a node logs after it has loaded a snapshot with the configs of missing topics."""
+    advice = "Run SNAPSHOT CREATE at this node, so that no broker gets these configs with Kafka's snapshot"
+    return [f"{warning}. {advice}" for warning in leftovers.dropped_warnings(image)]
+
+
+def _inherited_configs(directory: Path) -> list[str]:
+    """A node cannot just leave such configs out, because it sends the snapshot's file to brokers and other nodes."""
+    with ExitStack() as closing, suppress(UnreadableError, LogFileError, StorageError, CodecError):
+        files = hold_files(directory / fmt.LOG_DIRECTORY, closing)
+        if leftovers.may_have_inherited(files):
+            state = whole_state(files, closing)
+            return leftovers.migration_obstacles(state.image, state.snapshot_check.inherited)
+    return []
 
 
 def _records(files: HeldFiles) -> Iterator[Record]:

@@ -5,12 +5,10 @@ import pytest
 from tests.ops.open.files import LOG, opened, reading
 from yakt import cli
 from yakt.batch import LeaderChange, RecordBatch
-from yakt.image import snapshot
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.metadata.directories import MIGRATING
 from yakt.metadata.rows import TOPIC_CONFIG
-from yakt.queries.stored_configs import unreadable_topic_configs
 from yakt.wire import batch as wire
 
 ORDERS = bytes(range(16))
@@ -49,7 +47,6 @@ async def test_the_present_and_the_past_have_the_configs_that_came_before_their_
             "CONFIG GET topic/orders at=7",
             "HISTORY topic/orders",
             "HISTORY topic/orders say=true",
-            "HISTORY topic/refused say=true",
             "DIFF 3 8",
         ):
             assert "retention.ms" in str((await ask(line)).rows), line
@@ -59,7 +56,7 @@ def test_the_log_is_verified_as_intact(upgraded):
     assert cli.main(["log", str(upgraded), "--verify"]) == 0
 
 
-def test_the_configs_of_a_refused_topic_survive_snapshots_and_restores_after_an_upgrade(upgraded, tmp_path):
+def test_a_restore_drops_and_names_the_configs_of_a_refused_topic(upgraded, tmp_path, capsys):
     restored = tmp_path / "restored"
     restored.mkdir()
     (restored / "meta.properties").write_text("version=1\ncluster.id=c\nnode.id=7\n")
@@ -68,12 +65,5 @@ def test_the_configs_of_a_refused_topic_survive_snapshots_and_restores_after_an_
     image = opened(restored).image
     assert (image.metadata_version, image.skipped) == (21, 0)
     assert image.config(TOPIC_CONFIG, "orders", "retention.ms") == "-1"
-    assert image.config(TOPIC_CONFIG, "refused", "retention.ms") == "1000"
-
-
-def test_an_invalid_config_is_reported_only_once_its_topic_exists():
-    image = snapshot.load([[r.ConfigRecord(TOPIC_CONFIG, "orders", "retention.ms", "long")]], 1, 1)
-    image.config_table.check_piece()
-    assert list(unreadable_topic_configs(image, bool)) == []
-    image.replay(1, 1, 0, [r.TopicRecord("orders", ORDERS)])
-    assert len(list(unreadable_topic_configs(image, bool))) == 1
+    assert image.config(TOPIC_CONFIG, "refused", "retention.ms") is None
+    assert "topic/refused retention.ms=1000" in capsys.readouterr().err

@@ -10,15 +10,11 @@ from yakt.image.state import State
 from yakt.image.tables import Change
 from yakt.metadata import records as r
 from yakt.metadata.optional_configs import KEPT_BY_ALL, is_optional
-from yakt.metadata.rows import ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
+from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
 
 
 def configs(state: State, run: Run) -> None:
-    """As in Kafka, the topic of a config need not exist.
-
-    Kafka 3.3 writes a new topic's configs before the topic, and even if it then refuses the topic (KAFKA-14612).
-    Such leftovers stay in the snapshots after an upgrade, so no metadata.version rules them out.
-    """
+    """The configs of a topic that does not exist are set aside: see `yakt.image.leftovers`."""
     items = state.configs.unreported_items()
     if items is not None:
         run = _add_new_configs(state, items, iter(run))
@@ -35,7 +31,7 @@ def _add_new_configs(
         resource, text = (record.resource_type, record.resource_name), record.value
         if record.name != name:  # so that rows share the string
             name = record.name
-        if text is None or value is None:
+        if text is None or value is None or (resource[0] == TOPIC_CONFIG and state.topics.get(resource[1]) is None):
             rest = ((record, offset, value),)
             break
         row = (ConfigValue(name, text, offset),)
@@ -60,9 +56,13 @@ def _config_changes(state: State, run: Run) -> Iterator[Change]:
             name = record.name
         old = get(resource)
         if text is None:
+            _note_leftover(state, record, offset)
             left = _without(old or (), name)
             if left != (old or ()):  # Kafka's controllers also write deletions of configs that are not set
                 yield table.change(resource, old, left or None, offset, part=name, removed=True)
+            continue
+        if old is None and record.resource_type == TOPIC_CONFIG and state.topics.get(record.resource_name) is None:
+            _note_leftover(state, record, offset)
             continue
         row: ConfigsRow = (ConfigValue(name, text, offset),)
         if old is not None:
@@ -70,6 +70,11 @@ def _config_changes(state: State, run: Run) -> Iterator[Change]:
         # Without the encoded value, the table calls `hash_config`, which counts an optional config in both sums.
         encoded = value if name in KEPT_BY_ALL or not is_optional(resource[0], name) else None
         yield table.change(resource, old, row, offset, encoded, name, len(text))
+
+
+def _note_leftover(state: State, record: r.ConfigRecord, offset: int) -> None:
+    if state.leftovers is not None and record.resource_type == TOPIC_CONFIG:
+        state.leftovers.note(record, offset)
 
 
 def _without(row: ConfigsRow, name: str) -> ConfigsRow:

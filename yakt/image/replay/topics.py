@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from yakt.errors import ReplayError
 from yakt.ids import Uuid, next_int32
 from yakt.image.partition_table import HAS_ELR
+from yakt.image.replay.configs import configs
 from yakt.image.replay.function import Run
 from yakt.image.row_records import hashed_partition_value
 from yakt.image.shared_values import SharedValues
@@ -36,6 +37,8 @@ def _add_topic(state: State, record: r.TopicRecord, offset: int, value: bytes | 
     if "_" in in_metrics:
         alike = state.topics_by_metric_name.get(in_metrics) or ()
         state.topics_by_metric_name.put(in_metrics, (*alike, name), offset)
+    if state.leftovers is not None and name in state.leftovers.by_topic:
+        configs(state, [(config, offset, None) for config in state.leftovers.take_from_batch(name)])
 
 
 def remove_topic(state: State, record: r.RemoveTopicRecord, offset: int) -> None:
@@ -46,6 +49,8 @@ def remove_topic(state: State, record: r.RemoveTopicRecord, offset: int) -> None
     state.partitions.apply(table.change(old.key, old, None, offset, implied=True) for old in state.partitions_of(row))
     if state.configs.get((TOPIC_CONFIG, row.name)) is not None:
         state.configs.put((TOPIC_CONFIG, row.name), None, offset, implied=True)
+    if state.leftovers is not None:
+        state.leftovers.by_topic.pop(row.name, None)
     in_metrics = metric_name(row.name)
     if alike := state.topics_by_metric_name.get(in_metrics):
         state.topics_by_metric_name.put(in_metrics, tuple(name for name in alike if name != row.name) or None, offset)

@@ -16,10 +16,12 @@ from yakt.image.partition_table import HAS_LOST_DIRECTORY
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.held_files import hold_alone, hold_files
+from yakt.logfiles.leftovers import drop_inherited, dropped_warnings, restore_warnings
 from yakt.logfiles.state import StateOfFiles, load_snapshot, whole_state
 from yakt.logfiles.stretches import NORMAL
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ShowSummary
+from yakt.metadata.reasons import ReasonCode
 from yakt.metadata.tags import BackupTag
 from yakt.queries.answer import answer
 from yakt.storage.format import parse_snapshot_name, snapshot_name
@@ -50,6 +52,8 @@ class Backup:
     """Whether its log continues with records of a feature level that this release does not know."""
     reached_offset: int = 0
     """For a directory: the highest end offset that its files show the log to have had."""
+    leftovers: tuple[str, ...] = ()
+    """Warnings about the configs of deleted topics, which intact files can have too."""
 
     @property
     def is_directory(self) -> bool:
@@ -92,6 +96,7 @@ def read_backup(path: Path, *, up_to_damage: bool = False) -> Backup:
             )
         [(snapshot_id, file)] = files.snapshots
         loaded = load_snapshot([file], snapshot_id)
+        snapshot_check = drop_inherited(files, snapshot_id, loaded.image)
     image, tag = loaded.image, files.backup or BackupTag(snapshot_id.offset)
     voters, count = _voters_of(image) or tuple(sorted(tag.voters)), loaded.record_count
     notes = tuple(finding.text for finding in files.findings)
@@ -106,11 +111,13 @@ def read_backup(path: Path, *, up_to_damage: bool = False) -> Backup:
         notes,
         bool(tag.missing),
         is_saved=files.backup is not None,
+        leftovers=(*dropped_warnings(image), *restore_warnings(image, snapshot_check)),
     )
 
 
 def _of_directory(path: Path, state: StateOfFiles) -> Backup:
-    image, notes = state.image, [finding.text for finding in state.findings]
+    image = state.image
+    notes = [finding.text for finding in state.findings if finding.code != ReasonCode.LEFTOVER_CONFIGS]
     if not image.end_offset or not len(image.features):
         raise LogFileError(f"{path}: its log has no metadata yet: use the directory of another broker or node")
     if state.store.unfinished is not None:
@@ -129,6 +136,7 @@ def _of_directory(path: Path, state: StateOfFiles) -> Backup:
         is_part=is_part,
         is_cut_short=is_cut_short,
         reached_offset=state.store.reached_offset,
+        leftovers=(*dropped_warnings(image), *restore_warnings(image, state.snapshot_check)),
     )
 
 

@@ -129,7 +129,7 @@ def _verify(path: Path, *, as_json: bool) -> int:
         for name, value in held.items():
             shown = ", ".join(map(str, value)) if isinstance(value, list) else "not known" if value is None else value
             print(f"  {name:13} {shown}")
-    for note in backup.notes:
+    for note in (*backup.notes, *backup.leftovers):
         complain(f"warning: {printable(note)}")
     for_kafka.warn_of_lost_marks(backup.image)
     for problem in backup.unknown_levels:

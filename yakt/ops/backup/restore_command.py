@@ -324,7 +324,7 @@ def _read(path: Path, *, is_for_kafka: bool, up_to_damage: bool = False) -> Back
         raise LogFileError("\n".join(f"{path}: {problem}" for problem in backup.problems))
     if is_for_kafka:
         for_kafka.check_levels(backup)
-    for note in (*backup.notes, *(() if is_for_kafka else backup.obstacles)):
+    for note in (*backup.notes, *backup.leftovers, *(() if is_for_kafka else backup.obstacles)):
         complain(f"warning: {note}")
     return backup
 

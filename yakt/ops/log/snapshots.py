@@ -16,6 +16,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.row_records import config_records, with_sorted_end_points, with_sorted_entity
 from yakt.line.replies import format_value
 from yakt.logfiles.files import OpenFile
+from yakt.logfiles.leftovers import topic_configs
 from yakt.logfiles.state import load_snapshot
 from yakt.metadata.codec import decode, decode_values, encode, kind_of, shown_record
 from yakt.metadata.optional_configs import is_optional
@@ -78,6 +79,8 @@ class Comparison:
 
     dropped: Sequence[ConfigRecord]
     differences: Sequence[str]
+    inherited: Sequence[ConfigRecord] = ()
+    """The topic configs that only a snapshot of Kafka's has. They are not among `differences` either."""
 
 
 def compare(stored: MetadataImage, rebuilt: MetadataImage, *, has_tags: bool) -> Comparison:
@@ -85,7 +88,16 @@ def compare(stored: MetadataImage, rebuilt: MetadataImage, *, has_tags: bool) ->
     dropped = [] if has_tags else _optional_only_in(rebuilt, stored)
     if rebuilt.hash_check.is_from_kafka:
         dropped += _optional_only_in(stored, rebuilt)
-    return Comparison(dropped, list(_differences(stored, rebuilt, has_tags, set(dropped))))
+    excused = set(dropped)
+    inherited = []
+    for record in topic_configs(stored) if stored.hash_check.is_from_kafka else ():
+        if record not in excused and rebuilt.config(record.resource_type, record.resource_name, record.name) is None:
+            inherited.append(record)
+
+    differences = list(_differences(stored, rebuilt, has_tags, excused.union(inherited)))
+    if not inherited and stored.hash - stored.optional_hash != rebuilt.hash - rebuilt.optional_hash:
+        differences.append(f"image hash {stored.hash:#018x}, and {rebuilt.hash:#018x} for the log")
+    return Comparison(dropped, differences, inherited)
 
 
 def has_own_tags(file: OpenFile, snapshot_id: OffsetAndEpoch) -> bool:
@@ -118,8 +130,6 @@ def _differences(
         yield f"kraft.version {stored.kraft_version}, and {rebuilt.kraft_version} in the log"
     if _voters(stored, has_tags) != _voters(rebuilt, has_tags):
         yield "the voters"
-    if stored.hash - stored.optional_hash != rebuilt.hash - rebuilt.optional_hash:
-        yield f"image hash {stored.hash:#018x}, and {rebuilt.hash:#018x} for the log"
 
 
 def _values(state: MetadataImage) -> Counter[bytes]:

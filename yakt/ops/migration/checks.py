@@ -20,6 +20,7 @@ from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
+from yakt.logfiles import leftovers
 from yakt.metadata.config_keys import split_list
 from yakt.metadata.rows import BROKER_CONFIG
 from yakt.net.certificates import principal_of
@@ -53,6 +54,7 @@ def check_migration(server: KafkaServer, node_file: Path, *, is_just_written: bo
     translation = server.translation
     of_properties = [f"{key}: {why}" for key, why in translation.obstacles.items()]
     findings = Findings([*of_properties, *_metadata_obstacles(server)], list(translation.warnings))
+    _check_leftovers(server, findings)
     try:
         config = parse_config(read_text(node_file), str(node_file))
     except ConfigError as exc:
@@ -79,6 +81,17 @@ def check_migration(server: KafkaServer, node_file: Path, *, is_just_written: bo
         if translation.mechanism == "GSSAPI":
             _check_administrator(config, server.image, findings)
     return findings
+
+
+def _check_leftovers(server: KafkaServer, findings: Findings) -> None:
+    if server.image is None:
+        return
+    obstacles = leftovers.migration_obstacles(server.image, server.snapshot_check.inherited)
+    if obstacles and not server.translation.has_combined_voters:  # Those migrate by a restore, which drops leftovers.
+        findings.obstacles += obstacles
+    else:
+        findings.warnings += leftovers.dropped_warnings(server.image)
+    findings.warnings += leftovers.migration_warnings(server.image, server.snapshot_check)
 
 
 def _check_administrator(config: Config, image: MetadataImage, findings: Findings) -> None:

@@ -1,6 +1,7 @@
 """Reads the properties file and the metadata directory of a Kafka server. Nothing is written, so the server may run."""
 
 import os
+from contextlib import ExitStack
 from pathlib import Path
 
 import attrs
@@ -8,7 +9,9 @@ import attrs
 from yakt.errors import CodecError, ConfigError
 from yakt.image.image import MetadataImage
 from yakt.logfiles.files import LogFileError, UnreadableError
-from yakt.logfiles.state import load_image
+from yakt.logfiles.held_files import hold_files
+from yakt.logfiles.leftovers import SnapshotCheck
+from yakt.logfiles.state import whole_state
 from yakt.net.address import Address
 from yakt.ops.command_config.jaas_file import shown_path, system_properties
 from yakt.ops.garbled_properties import parse_without_stray_secrets
@@ -29,6 +32,7 @@ class KafkaServer:
     image: MetadataImage | None
     log_dirs: list[Path]
     """The metadata directory, and then all log directories, as absolute paths without symbolic links."""
+    snapshot_check: SnapshotCheck = attrs.Factory(SnapshotCheck)
 
 
 def read_server(file: Path) -> KafkaServer:
@@ -40,7 +44,7 @@ def read_server(file: Path) -> KafkaServer:
         log_dirs = [Path(os.path.realpath(one)) for one in (translation.data, *translation.log_dirs)]
     except ValueError as exc:
         raise ConfigError([f"{file}: {exc}"]) from None
-    cluster_id, image = _read_directory(Path(translation.data), translation.server_id)
+    cluster_id, image, snapshot_check = _read_directory(Path(translation.data), translation.server_id)
     voters = () if image is None or image.voters is None else image.voters.voters
     brokers = [] if image is None else list(image.brokers.rows())
     stored = Stored(
@@ -52,17 +56,21 @@ def read_server(file: Path) -> KafkaServer:
         may_have_acls=image is None or len(image.acls) > 0,
     )
     translation.translate(stored)
-    return KafkaServer(file, text, translation, stored, image, log_dirs)
+    return KafkaServer(file, text, translation, stored, image, log_dirs, snapshot_check)
 
 
-def _read_directory(data: Path, server_id: int) -> tuple[str, MetadataImage | None]:
+def _read_directory(data: Path, server_id: int) -> tuple[str, MetadataImage | None, SnapshotCheck]:
     """The cluster id and the metadata, as far as they are on this machine."""
     try:
         identity = fmt.parse_meta_properties((data / fmt.META_PROPERTIES).read_bytes())
         if identity.node_id != server_id:
             raise ConfigError([f"{data}: belongs to node {identity.node_id}, but node.id is {server_id}"])
-        return identity.cluster_id, load_image(data) if any(data.glob(f"{fmt.LOG_DIRECTORY}/0*")) else None
+        if not any(data.glob(f"{fmt.LOG_DIRECTORY}/0*")):
+            return identity.cluster_id, None, SnapshotCheck()
+        with ExitStack() as closing:
+            state = whole_state(hold_files(data, closing), closing)
+        return identity.cluster_id, state.image, state.snapshot_check
     except (FileNotFoundError, NotADirectoryError):
-        return "", None
+        return "", None, SnapshotCheck()
     except (OSError, CodecError, LogFileError, UnreadableError) as exc:
         raise ConfigError([f"the controller's directory {data} cannot be read: {exc}"]) from None
