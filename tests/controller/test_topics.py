@@ -176,11 +176,11 @@ def test_a_large_topic_is_one_operation(cluster: Cluster) -> None:
     assert cluster.active.end_offset - 10_000 in batches
 
 
-def test_deletion_is_one_record(cluster: Cluster) -> None:
+def test_deletion_is_one_record_and_one_for_each_config(cluster: Cluster) -> None:
     cluster.do(c.CreateTopic("t", 3, 2, configs=(("retention.ms", "5"),)))
     topic = cluster.image.topics.get("t")
     assert topic is not None
-    assert len(cluster.records_of(c.DeleteTopic("t"))) == 1
+    assert len(cluster.records_of(c.DeleteTopic("t"))) == 2
     assert not list(cluster.image.partitions.of_broker(1))
     assert cluster.image.configs.get((2, "t")) is None
 

@@ -56,11 +56,11 @@ def test_deletions(cluster: Cluster) -> None:
     start = cluster.image.end_offset
     cluster.do(c.DeleteConfigs(TOPIC, ("retention.ms",)))
     assert lines(fetch(cluster.image, FetchChanges(start))) == [("config", "-topic/t retention.ms")]
-    cluster.do(c.DeleteTopic("t"))
+    offset = cluster.do(c.DeleteTopic("t"))["offset"]
     # partitions and configs go with it unsaid
     assert lines(fetch(cluster.image, FetchChanges(start))) == [("topic", "-t")]
     assert fetch(cluster.image, FetchChanges(start)).rows[0].pairs == {
-        "offset": cluster.image.end_offset - 1,
+        "offset": offset,
         "name": "t",
         "deleted": True,
     }

@@ -10,6 +10,7 @@ from yakt.batch import BATCH_SIZE_MAX
 from yakt.controller.decision import NO_OPERATION, DecisionContext, QuorumRecords
 from yakt.controller.delta import MetadataDelta
 from yakt.controller.origin_tags import EncodedOrigin, encode_tag
+from yakt.controller.replay_bugs import NEW_STEP
 from yakt.errors import CodecError, RefusedError, ReplayError
 from yakt.image.replay.deletions import divide_deletions
 from yakt.metadata import codec, errors
@@ -20,7 +21,7 @@ from yakt.metadata.tags import with_tags
 FAULT = "UNKNOWN_SERVER_ERROR"
 """The error code of a refusal that is caused by a bug in YAKt."""
 RECORDS_MAX = 10_000
-"""Records in one operation, and in one batch."""
+"""Records in one operation, and in one batch. The empty transactions of `replay_bugs` do not count."""
 PIECE_CHANGES = 2500
 """Rows that a large operation changes before other work gets its turn: some 10 ms."""
 RECORD_OVERHEAD = 24
@@ -61,7 +62,7 @@ class RecordWriter:
         Raises RefusedError for more records or bytes than an operation may have, and for records that do not fit.
         """
         count = len(records)
-        if count > RECORDS_MAX:
+        if count > RECORDS_MAX and count - len(NEW_STEP) * records.count(NEW_STEP[0]) > RECORDS_MAX:
             raise too_many_records(count)
         try:
             tagged, untagged = self._encode_first(records[0], origin)
@@ -106,6 +107,16 @@ class RecordWriter:
         else:
             self._batches.append(values)
             self._last_batch_size = BATCH_OVERHEAD + size
+
+    def end_batch(self) -> None:
+        """Let the next operation start a new batch."""
+        self._last_batch_size = BATCH_SIZE_MAX
+
+    def make_room(self, count: int) -> None:
+        """Keep the next operations in one batch. They have `count` records, and at most PART_SIZE_MAX bytes."""
+        last = self._batches[-1] if self._batches else None
+        if type(last) is list and (len(last) + count > RECORDS_MAX or self._last_batch_size > PART_SIZE_MAX):
+            self.end_batch()
 
     def split(
         self, records: Sequence[Record], encoded: Sequence[bytes] = ()

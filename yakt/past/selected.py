@@ -13,7 +13,14 @@ from yakt.image.snapshot import SnapshotLoader
 from yakt.image.tables import Change
 from yakt.metadata import errors
 from yakt.metadata.codec import decode_piece
-from yakt.metadata.records import AccessControlEntryRecord, ClientQuotaRecord, NoOpRecord, Record
+from yakt.metadata.records import (
+    AccessControlEntryRecord,
+    BeginTransactionRecord,
+    ClientQuotaRecord,
+    EndTransactionRecord,
+    NoOpRecord,
+    Record,
+)
 from yakt.metadata.tags import ORIGIN, OriginTag
 from yakt.past.index import READ_BYTES, PastIndex
 from yakt.past.memory_room import check_room
@@ -124,7 +131,7 @@ class SelectedReader:
         async with aclosing(self.index.log_pieces(start, end_offset)) as pieces:
             async for piece in pieces:
                 for _, at, records in self._records(piece, start, end_offset) if piece.end > since else ():
-                    keys |= keys_in(records[max(0, since - at) :])
+                    keys |= keys_in(_without_empty_transactions(records[max(0, since - at) :]))
                 if len(keys) > KEYS_MAX or EVERYTHING in keys:
                     return None
                 await budget.wait(budget.BULK)
@@ -161,6 +168,17 @@ class SelectedReader:
                     first, last = at - batch.base_offset, stop - batch.base_offset
                     yield batch, at, decode_piece(batch.body, first, last, piece.position, lenient=self.is_lenient)[0]
                 at = stop
+
+
+def _without_empty_transactions(records: Sequence[Record]) -> list[Record]:
+    """An empty transaction (`yakt.controller.replay_bugs`) changes nothing, so it is no reason to replay everything."""
+    kept: list[Record] = []
+    for record in records:
+        if type(record) is EndTransactionRecord and kept and type(kept[-1]) is BeginTransactionRecord:
+            kept.pop()
+        else:
+            kept.append(record)
+    return kept
 
 
 def _stand_in(record: Record) -> Record:

@@ -13,6 +13,8 @@ import trio
 
 from yakt import budget
 from yakt.batch import RecordBatch
+from yakt.controller.replay_bugs import REASON
+from yakt.errors import CodecError
 from yakt.ids import Offset
 from yakt.metadata import errors
 from yakt.metadata import records as r
@@ -20,6 +22,7 @@ from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.codec import decode_pieces
 from yakt.metadata.moments import Moment, Time
 from yakt.metadata.queries import ShowTimeline
+from yakt.metadata.tags import origin_tag_of
 from yakt.past.history import History
 from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.service_store import ServiceStore
@@ -102,6 +105,8 @@ class Timeline:
         for records, _ in decode_pieces(batch.body, PIECE_RECORDS, lenient=True):
             for record in records:
                 changes += not isinstance(record, _NO_CHANGES)
+                if record.tags:
+                    changes -= _workaround_count(record)
                 brokers += isinstance(record, BROKER_RECORDS)
             await budget.wait(budget.BULK)
         if not changes:
@@ -112,6 +117,19 @@ class Timeline:
         marks.append(_Mark(batch.base_offset, batch.end_offset, time_ms, changes, brokers))
         if len(marks) > MARKS_MAX:
             self._marks = _joined(marks)
+
+
+def _workaround_count(record: r.Record) -> int:
+    """How many records, from this one on, only work around a bug of Kafka's, and change nothing."""
+    if not isinstance(record, r.ConfigRecord) or record.value is not None:
+        return 0
+    try:
+        origin = origin_tag_of(record)
+    except CodecError:
+        return 0
+    if origin is None or origin.reason != REASON or origin.address:  # A client could give the same reason.
+        return 0
+    return origin.count
 
 
 def _joined(marks: Sequence[_Mark]) -> list[_Mark]:
