@@ -48,7 +48,7 @@ class ApiRequest:
     route_parameters: dict[str, str] = attrs.Factory(dict)
     """The parameters that `take_parameter` removed from `parameters`."""
     warnings: list[str] = attrs.field(init=False, factory=list)
-    """The `warning=` of each command that has been run, in order."""
+    """The `warning=` of each write, in order. That of a read is about a question which the client has not asked."""
     _has_written: bool = attrs.field(init=False, default=False)
     _confirmation: Confirmation = attrs.field(init=False, factory=Confirmation)
 
@@ -136,9 +136,10 @@ class ApiRequest:
         (result,) = await self.service.submit_all((Request(command, origin, options).sharing(self._confirmation),))
         if isinstance(result, RefusedError):
             raise _after_write(result) if self._has_written and result.retry else result
-        if "warning" in result.pairs:
-            self.warnings.append(str(result.pairs["warning"]))
-        self._has_written |= PROPERTIES[type(command)].way == "write" and not options.check
+        if PROPERTIES[type(command)].way == "write":
+            self._has_written |= not options.check
+            if "warning" in result.pairs:
+                self.warnings.append(str(result.pairs["warning"]))
         return result
 
 

@@ -41,6 +41,7 @@ class RequestTable(Table[RequestKey, RememberedRequest]):
         if not row.time_ms:
             row.time_ms = self.clock_ms
         self.items[key] = row
+        self._order = None
         self._in_order[key] = row.time_ms
         of_client = self._by_client.setdefault(key[:2], deque())
         of_client.append(row.id)
@@ -62,6 +63,7 @@ class RequestTable(Table[RequestKey, RememberedRequest]):
     def _forget(self, key: RequestKey) -> None:
         client, request_id = key[:2], key[2]
         del self.items[key]
+        self._order = None
         del self._in_order[key]
         of_client = self._by_client[client]
         if of_client[0] == request_id:  # true for all but repeated requests
@@ -88,6 +90,7 @@ class ClosedBrokerTable(Table[int, ClosedBroker]):
 
     def _apply(self, change: Change) -> None:
         row: ClosedBroker | None = change.row
+        self._order = None  # `sorted_keys` sorts the keys again when it needs them.
         self.items.pop(change.key, None)  # a broker that is unregistered again moves to the end
         if row is None:
             return
