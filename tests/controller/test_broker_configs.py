@@ -106,7 +106,7 @@ def test_a_config_that_may_have_no_effect_is_stored_with_a_warning(cluster, sett
         "broker/7 leader.replication.throttled.rate=1000",
         "broker/ listener.name.internal.max.connections=100",
         "broker/7 listener.name.a.ssl.keystore.location=/a listener.name.a.plain.sasl.jaas.config=b",
-        'broker/ max.connections.per.ip.overrides="10.0.0.1:5,::1:7,host.example:0"',
+        'broker/ max.connections.per.ip.overrides="10.0.0.1:5,::1:7"',
         "broker/ config.providers.e.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
         "broker/ rsm.config.chunk.size=60d",
     ],

@@ -43,7 +43,7 @@ GOOD = [
     ("local.retention.ms", "-2"),
     ("message.timestamp.type", "LogAppendTime"),
     ("min.cleanable.dirty.ratio", "0.25"),
-    ("min.insync.replicas", " 2 "),
+    ("min.insync.replicas", "+2"),
     ("preallocate", "True"),
     ("retention.bytes", str(-(2**63))),
     ("retention.ms", "-1"),

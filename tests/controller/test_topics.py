@@ -151,6 +151,7 @@ def test_brokers_that_shut_down_are_given_nothing(cluster: Cluster) -> None:
 def test_a_topic_without_partitions_needs_no_broker_and_gets_them_later() -> None:
     cluster = Cluster()
     assert cluster.do(c.CreateTopic("t", 0, 3)) | {"id": ""} == {
+        "warning": "Kafka's brokers cannot use a topic without partitions. To add one, run: PARTITION CREATE t",
         "offset": cluster.active.end_offset - 1,
         "id": "",
         "partitions": 0,

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from yakt.controller.topic_defaults import ANY_BROKER, UNREADABLE, TopicDefaults
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION
 from yakt.image.state import State
-from yakt.metadata import retention
+from yakt.metadata import retention, start_risks
 from yakt.metadata.broker_configs import why_unusable
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS
@@ -194,6 +194,11 @@ def _message_size(change: _Change, key: str) -> str | None:
     return f"brokers refuse batches of more than {limit} for {change.subject}{so_far}"
 
 
+def _index_size(change: _Change, key: str) -> str | None:
+    old, new = map(parse_limit, change.values(key))
+    return start_risks.of_index_size(old, new)
+
+
 def _cleanup_policy(change: _Change, key: str) -> str | None:
     if change.topic not in _COORDINATOR_STATE:
         return _retention(change, key)
@@ -239,6 +244,7 @@ _RULES: Mapping[str, Callable[[_Change, str], str | None]] = {
     **dict.fromkeys(retention.TOPIC_KEYS, _retention),
     TOPIC_POLICY: _cleanup_policy,
     _BATCH_SIZE: _message_size,
+    start_risks.INDEX_SIZE: _index_size,
     UNCLEAN_ELECTION: _unclean_election,
     MIN_INSYNC_REPLICAS: _min_insync_replicas,
 }

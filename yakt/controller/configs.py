@@ -24,6 +24,7 @@ from yakt.metadata.printable import as_word
 from yakt.metadata.records import ConfigRecord, Record
 from yakt.metadata.rows import BROKER_CONFIG, ENTITY_KINDS, TOPIC_CONFIG, ConfigKey
 from yakt.metadata.secret_text import REDACTED, SECRET_WORD, start_without_secrets
+from yakt.metadata.stored_values import stored_value
 from yakt.metadata.topic_names import check_name
 from yakt.wire.schema import STRING_SIZE_MAX
 
@@ -178,6 +179,9 @@ def _change(
         is_new = before.get(key) != value
         if is_new:
             config_keys.check_value(entity.kind, key, value, context.settings.broker_properties)
+        if not value.isalnum():
+            value = given[key] = stored_value(entity.kind, key, value)
+            is_new = before.get(key) != value
         # Brokers reload a file, such as a keystore, whenever its config is written. So they get unchanged values too.
         if is_new or is_broker:
             records.append(ConfigRecord(resource_type, name, key, value))

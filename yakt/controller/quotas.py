@@ -10,6 +10,7 @@ from yakt.metadata.commands import AlterQuota, DeleteQuotas
 from yakt.metadata.limits import is_too_long
 from yakt.metadata.records import ClientQuotaRecord, EntityData, Record
 from yakt.metadata.rows import quota_entity
+from yakt.metadata.start_risks import needs_lookup
 from yakt.wire.schema import STRING_SIZE_MAX
 
 EntityParts = tuple[tuple[str, str | None], ...]
@@ -39,7 +40,15 @@ def alter(state: State, command: AlterQuota, context: DecisionContext) -> Decisi
             _check_value(key, value)
         if value != before:
             records.append(ClientQuotaRecord(entity, key, value or 0.0, value is None))
-    return Decision(records, {})
+
+    decision = Decision(records, {})
+    kind, name = command.entity[0]  # An ip is never combined with another part.
+    if kind == IP and name and needs_lookup(name) and any(change.value for change in command.changes):
+        decision.pairs["warning"] = (
+            "A broker without the network interface after the % cannot apply this quota, and logs errors when it "
+            "publishes metadata. Delete the quota, and set it for the address alone."
+        )
+    return decision
 
 
 def delete(state: State, command: DeleteQuotas, context: DecisionContext) -> Decision:

@@ -1,6 +1,6 @@
 """Decides about topics: creating and deleting them, and adding partitions."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from yakt.controller.config_rules import check_together
 from yakt.controller.decision import Decision, DecisionContext, make_uuid
@@ -17,6 +17,8 @@ from yakt.metadata.features import KAFKA_4_4_LEVEL
 from yakt.metadata.limits import PARTITIONS_OF_COMMAND_MAX
 from yakt.metadata.records import ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord
 from yakt.metadata.rows import TOPIC_CONFIG, BrokerRow, TopicRow
+from yakt.metadata.start_risks import INDEX_SIZE, of_index_size
+from yakt.metadata.stored_values import stored_value
 from yakt.metadata.topic_names import METADATA_TOPIC, check_name, collision, metric_name
 
 
@@ -35,6 +37,8 @@ def create(state: State, command: CreateTopic, context: DecisionContext) -> Deci
     configs = dict(command.configs)
     for key, value in configs.items():
         check_value("topic", key, value)
+        if not value.isalnum():
+            configs[key] = stored_value("topic", key, value)
     conflicts = check_together(state, context.settings, "topic", {}, configs) if configs else ()
     topic_id = make_uuid(context.new_uuid)
     brokers = context.brokers_of(state)
@@ -49,7 +53,19 @@ def create(state: State, command: CreateTopic, context: DecisionContext) -> Deci
         records, {"id": format_uuid(topic_id), "partitions": len(placed), "replication": replication, **throttled}
     )
     add_warning(decision.pairs, conflicts)
+    if not placed or INDEX_SIZE in configs:
+        add_warning(decision.pairs, _unusable_for_brokers(name, len(placed), configs))
     return decision
+
+
+def _unusable_for_brokers(name: str, partitions: int, configs: dict[str, str]) -> Iterator[str]:
+    """The warnings for a new topic that Kafka's brokers cannot serve."""
+    if not partitions:
+        yield f"Kafka's brokers cannot use a topic without partitions. To add one, run: PARTITION CREATE {name}"
+    if INDEX_SIZE in configs:
+        size = int(configs[INDEX_SIZE])
+        if warning := of_index_size(size, size):  # A new topic has no segments from a larger size.
+            yield warning
 
 
 def _is_created_with(state: State, name: str, context: DecisionContext) -> bool:

@@ -324,7 +324,8 @@ def _delete_partition(
 ) -> Iterator[str]:
     yield (
         "Kafka's clients cannot cope with a deleted partition: they still count it, so records that are sent to it "
-        "time out. Its records are lost, so it is empty if you create it again."
+        "time out. Its records can be lost at once. But a broker may also keep them, so they can return if you create "
+        "the partition again."
     )
     if command.topic in _COORDINATED:
         owner, stored = _COORDINATED[command.topic]

@@ -1,7 +1,7 @@
 """The configs of topics, groups and client metrics that Kafka knows: their types, defaults and rules.
 
 The rules and the texts of the errors are those of Kafka's `LogConfig`, `GroupConfig`, `ClientMetricsConfigs` and
-`ConfigDef` in 4.4.0. Values are stored as they were given: Kafka trims them, and accepts booleans in any case.
+`ConfigDef` in 4.4.0. Kafka trims values, and accepts booleans in any case. `stored_values` says what is stored.
 
 The rules are the same whatever release the brokers have and whatever the metadata.version is, as in Kafka: a broker
 ignores configs of topics that it does not know. Three that only brokers of 3.9 know are accepted too.
@@ -323,7 +323,7 @@ def _is_java_pattern(pattern: str) -> bool:
         warnings.simplefilter("ignore", FutureWarning)  # sets within sets, which Java has
         try:
             re.compile(re.sub(*named, pattern))
-        except re.error:
+        except (re.error, OverflowError, RecursionError, ValueError):  # The last three are for huge patterns.
             return False
     return True
 
@@ -427,7 +427,7 @@ def check_value(kind: str, name: str, value: str, properties: Mapping[str, str] 
         raise errors.invalid_config(name, invalid_value(name, value, wrong))
     if type(known.check) is Limits:
         known.check.check_range(name, int(value.strip(JAVA_BLANKS)), properties)
-    if name == "interval.ms" and not PUSH_INTERVAL_MS_MIN <= int(value) <= PUSH_INTERVAL_MS_MAX:
+    if name == "interval.ms" and not PUSH_INTERVAL_MS_MIN <= int(value.strip(JAVA_BLANKS)) <= PUSH_INTERVAL_MS_MAX:
         raise errors.invalid_request(  # not INVALID_CONFIG, as in Kafka
             f"Invalid value {value} for interval.ms, interval must be between {PUSH_INTERVAL_MS_MIN} and "
             f"{PUSH_INTERVAL_MS_MAX} (1 hour)",

@@ -115,12 +115,13 @@ def _partitions(image: MetadataImage) -> dict[str, Any]:
 
 # --- configs ----------------------------------------------------------------------------------------------------------
 
+# No number here has spaces around it, because YAKt stores it without them, unlike Kafka.
 VALUES = (
     "-3", "-2", "-1", "0", "1", "2", "5", "9", "10", "14", "100", "1000", "5000", "15000", "30000", "45000", "60000",
     "3600000", "604800000", "1048576", "2147483647", "2147483648", "9223372036854775807", "9223372036854775808",
     "true", "false", "TRUE", "compact", "delete", "compact,delete", "delete,delete", "gzip", "zstd", "none",
     "producer", "CreateTime", "LogAppendTime", "0.5", "1.5", "*", "0:1", "0:1,1:2", "x", "earliest", "latest",
-    "by_duration:PT1H", "by_duration:1", "read_committed", "client_id=a.*", "a,b", "a,,b", "", " 5",
+    "by_duration:PT1H", "by_duration:1", "read_committed", "client_id=a.*", "a,b", "a,,b", "", "+5",
     "0:1,", ",0:1", "*,", "compact,", " gzip", "sticky", "__dlq", "a,a",
 )  # fmt: skip
 NAMES = {BROKER_CONFIG: ("", "1"), GROUP_CONFIG: ("g", "h"), CLIENT_METRICS_CONFIG: ("m", "n")}

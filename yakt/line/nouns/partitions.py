@@ -65,6 +65,7 @@ PARTITIONS = (
         reply=("offset",),
         notes=(
             "Kafka has no record that removes a single partition, so its tools show it without replicas.",
+            "Brokers may delete the partition's records, or keep them. Do not use this command to erase data.",
             "Kafka clients still send records to a deleted partition, and these requests time out. SUMMARY "
             "counts such partitions in deleted_partitions=.",
         ),
