@@ -87,7 +87,8 @@ def test_every_route_answers_at_old_and_new_levels(kafka_tools, version, tmp_pat
     with running_cluster([version], tmp_path, kafka_tools, with_http) as cluster:
         port = cluster.processes.node(1).config.http.listen.port
         warning = request(port, "POST", "/v1/topics", {"name": "orders"}).body["warning"]
-        cluster.tool_until("orders", "topics", "--list")
+        cluster.ask("TOPIC CREATE witness")  # Kafka 4.4 does not list the empty topic, although it has replayed it.
+        cluster.tool_until("witness", "topics", "--list")
         cluster.ask(warning.partition("run: ")[2])
         cluster.tool("console-producer", "--topic", "orders", stdin="one\n")
         assert cluster.count("orders") == 1
