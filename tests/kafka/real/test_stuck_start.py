@@ -45,7 +45,7 @@ def test_a_deleted_reporter_keeps_a_broker_from_starting_until_its_metadata_is_r
         # For an index size, the deletion is enough.
         assert "so small" in cluster.ask("CONFIG SET topic/orders segment.index.bytes=4").pairs["warning"]
         cluster.kill(11)
-        assert_start_fails(cluster, "Invalid max index size")
+        assert_start_fails(cluster, "BufferOverflowException")
         cluster.ask("CONFIG DELETE topic/orders segment.index.bytes")
         cluster.start(11)
         read = cluster.tool(
