@@ -146,7 +146,7 @@ async def test_nothing_is_found_or_written_in_a_directory_that_is_not_the_nodes_
 
 async def test_records_that_this_release_has_skipped_are_never_trimmed():
     one = await with_history()
-    one.node.driver.loader.image.skipped = 1
+    one.node.driver.loader.image.skipped_records.count = 1
     one.damage(one.names(".log")[0], "bit")
     one.damage(fmt.QUORUM_STATE, "bit")
     await one.find_and_repair()

@@ -76,7 +76,7 @@ async def test_nothing_is_trimmed_after_a_skip(skipped: int, monkeypatch: pytest
     node = Cluster().elect()
     cleaned_at: list[int] = []
     monkeypatch.setattr(type(node.store), "clean", lambda _store, now_ms: cleaned_at.append(now_ms))
-    node.driver.loader.image.skipped = skipped
+    node.driver.loader.image.skipped_records.count = skipped
     Snapshots(node.store, node.driver, LogConfig(), at_once).trim()
     assert bool(cleaned_at) is not bool(skipped)
 

@@ -39,8 +39,8 @@ def doubts_about(image: MetadataImage) -> list[FileFinding]:
     if image.skipped:
         records = "1 record was" if image.skipped == 1 else f"{image.skipped} records were"
         text = (
-            f"{records} skipped as unknown or inconsistent, so answers may be wrong, no snapshot is written and "
-            "no old records are deleted: use a newer release of YAKt"
+            f"{records} skipped as unknown or inconsistent, so answers may be wrong, no complete snapshot is written "
+            "and no old records are deleted: try a newer release of YAKt"
         )
         found.append(FileFinding(ReasonCode.RECORDS_SKIPPED, text, "incomplete"))
     return found

@@ -76,16 +76,26 @@ class IncompleteLogError(LogFileError):
         self.reached_offset = reached_offset
 
 
+class UnreplayableError(LogFileError):
+    """A record has a correct checksum, but cannot be decoded, or does not fit the records before it."""
+
+
 def whole_state(files: HeldFiles, closing: ExitStack, *, up_to_damage: bool = False) -> StateOfFiles:
     """The latest state that a node could start from: the newest intact snapshot and the log after it. The state ends
     before the first record that needs an unsupported feature level. Raises LogFileError, and IncompleteLogError if
-    more than the end of the log is missing. With `up_to_damage`, the state of such a log ends at the damage instead.
+    more than the end of the log is missing. With `up_to_damage`, the state of such a log ends at the damage instead,
+    and a record that cannot be replayed is skipped instead of raising UnreplayableError.
     """
     store = HeldStore(files, closing, lambda _size: None, with_past=False)
     for finding in store.findings:
         if finding.harm == "incomplete" and not finding.is_at_end and not up_to_damage:
             raise IncompleteLogError(finding.text, store.end_offset, store.reached_offset)
-    return _replay(files, store, lambda _what, _share: None, lenient=False)
+    try:
+        return _replay(files, store, lambda _what, _share: None, lenient=False)
+    except UnreplayableError:
+        if not up_to_damage:
+            raise
+    return _replay(files, store, lambda _what, _share: None, lenient=True)
 
 
 def load_image(path: Path) -> MetadataImage:
@@ -115,6 +125,8 @@ def load_snapshot(
         while loading.load_piece():
             pass
     except StorageError as exc:
+        if isinstance(exc.__cause__, ReplayError):
+            raise UnreplayableError(f"{parts[0].path}: {exc.__cause__}") from None
         raise LogFileError(f"{parts[0].path}: {exc.__cause__}" if exc.__cause__ else str(exc)) from None
     return loading
 
@@ -137,7 +149,7 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
             count_records(image.end_offset - start)
     except (CodecError, ReplayError) as exc:
         if not any(unsupported_features(feature_levels(image))):  # which would explain why the record is unknown
-            raise LogFileError(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
+            raise UnreplayableError(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
     findings = [_dated(finding, files, image) for finding in store.findings]
     findings += dropped_configs(image)
     findings += [FileFinding(ReasonCode.LEFTOVER_CONFIGS, text, "none") for text in dropped_warnings(image)]

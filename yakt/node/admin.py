@@ -196,9 +196,12 @@ async def create_snapshot(view: LogView, command: queries.CreateSnapshot, option
     if command.read == "fresh":
         await view.confirm(options)
     missing = [finding.text for finding in view.findings() if finding.harm == "incomplete"]
-    if missing and not command.partial and not view.present.image.skipped:  # `view.snapshots` refuses those in any case
+    skipped = view.present.image.skipped_records.describe()
+    is_refused_anyway = bool(skipped) and not view.snapshots.may_lack_records()
+    if missing and not command.partial and not is_refused_anyway:
+        lacking = "; ".join([missing[0], *skipped])
         message = "records are missing from the files, so a snapshot would contain only part of the metadata"
-        raise RefusedError("CONFLICT", message, details={"missing": missing[0]}, hint="SNAPSHOT CREATE partial=true")
+        raise RefusedError("CONFLICT", message, details={"missing": lacking}, hint="SNAPSHOT CREATE partial=true")
     row = await view.snapshots.take() if command.wait else view.snapshots.request()
 
     # A backup records the voters, which the snapshot of a static quorum lacks. Its user may not run QUORUM SHOW.

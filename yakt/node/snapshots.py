@@ -17,6 +17,7 @@ from yakt.image import snapshot
 from yakt.image.from_log import SnapshotImage, snapshot_name
 from yakt.image.image import PinnedImage
 from yakt.image.old_images import OldImages
+from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.logger import logger
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable
@@ -177,6 +178,13 @@ class SnapshotsOnRequest:
         """The id of the snapshot to write now. Raises RefusedError."""
         return self.applied_id()
 
+    def may_lack_records(self) -> bool:
+        """Whether a snapshot may be written although records were skipped.
+
+        In a log that grows, it would replace those records. At an unknown feature level, a newer release can read them.
+        """
+        return not self.can_grow and not any(unsupported_features(feature_levels(self._present.image)))
+
     def applied_id(self) -> OffsetAndEpoch:
         """The id of a snapshot of what is applied now. Raises RefusedError while there can be none."""
         image = self._present.image
@@ -192,7 +200,7 @@ class SnapshotsOnRequest:
             message = "the log ends inside a transaction of Kafka's controllers"
             advice = "" if self.can_grow else ": open a later copy, or a .checkpoint file of this one"
             raise RefusedError("CONFLICT", message + advice, retry=self.can_grow)
-        if image.skipped:
+        if image.skipped and not self.may_lack_records():
             message = "a snapshot would be incomplete, because records were skipped: use a newer release of YAKt"
             raise RefusedError("CONFLICT", message, details={"skipped": image.skipped}, hint="HEALTH")
         return OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset))

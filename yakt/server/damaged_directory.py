@@ -38,6 +38,19 @@ def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None)
     return DamagedDirectoryError(error.fault, f". Nothing was changed. {escaped}")
 
 
+def advice_for_unreplayable(directory: Path, file: Path | None) -> str:
+    """What to do about a committed record that cannot be replayed. No repair helps if all copies have it."""
+    aside = shlex.quote(str(_unused_name(directory.absolute())))
+    configuration = "CONFIGURATION" if file is None else shlex.quote(str(file))
+    return (
+        "If another voter can replay this record, restore nothing, and see docs/troubleshooting.md. If none can, stop "
+        "all nodes and brokers, and choose the node whose log ends last. Move the directories of the other nodes away, "
+        f"so that they start empty. At the chosen node, move the directory to {aside}, and run `yakt snapshot restore "
+        f"{aside} --config {configuration} --one-node --partial`. That skips and names the records that cannot be "
+        "replayed"
+    )
+
+
 def _unused_name(directory: Path) -> Path:
     """A name that is not in use, to move the directory to. If the name were taken, `mv` would put the directory inside
     an older one, and that one would be restored.

@@ -81,7 +81,12 @@ def _new_partitions(state: State, run: Run) -> Iterator[Change]:
             if topic is None:
                 raise ReplayError(f"partition {number} is created for a topic that does not exist")
             count, replication = topic.partitions, topic.replication
-        row = _new_partition(state.shared, topic, record, offset)
+        try:
+            row = _new_partition(state.shared, topic, record, offset)
+        except ReplayError:
+            # A lenient image goes on, and would not find the earlier partitions of this run unless they are counted.
+            _resize(state, topic, count, replication, last_offset, changed=topic.offset)
+            raise
         if number >= count:
             count = number + 1
         if number == 0:

@@ -80,7 +80,7 @@ def read_backup(path: Path, *, up_to_damage: bool = False) -> Backup:
     """Read a file, a stream or a directory completely, check it, and load its image.
 
     Raises UnreadableError, and LogFileError, which says where and how it is damaged. With `up_to_damage`, a
-    damaged log in a directory is read as far as it is intact.
+    damaged log in a directory is read as far as it is intact, and records that cannot be replayed are skipped.
     """
     with ExitStack() as closing:
         if path.is_dir():
@@ -95,7 +95,7 @@ def read_backup(path: Path, *, up_to_damage: bool = False) -> Backup:
                 f"{path}: kafka-storage format has written this bootstrap snapshot, so it has no cluster metadata yet"
             )
         [(snapshot_id, file)] = files.snapshots
-        loaded = load_snapshot([file], snapshot_id)
+        loaded = load_snapshot([file], snapshot_id, lenient=up_to_damage)
         snapshot_check = drop_inherited(files, snapshot_id, loaded.image)
     image, tag = loaded.image, files.backup or BackupTag(snapshot_id.offset)
     voters, count = _voters_of(image) or tuple(sorted(tag.voters)), loaded.record_count

@@ -47,8 +47,7 @@ A node also has internal snapshots of its own. The subcommands `create`, `list` 
         "--partial",
         action="store_true",
         help="in `yakt open PATH snapshot save FILE --partial`, save what can still be read from corrupt or "
-        "incomplete files; the backup is marked as "
-        "partial",
+        "incomplete files, and skip and name the records that cannot be replayed; the backup is marked as partial",
     )
     verifying = commands.add_parser("verify", help="check a backup for corruption, and show what it contains")
     verifying.add_argument(
@@ -104,6 +103,8 @@ def _save(arguments: argparse.Namespace) -> int:
     except IncompleteError as exc:
         complain(f"yakt: {printable(str(exc))}")
         return TROUBLE
+    if saved.missing:
+        complain(f"warning: this backup is partial: {printable(saved.missing)}")
     what = "only a part of the metadata: what lies" if saved.missing else "everything"
     print(
         f"{saved.path}: saved {what} below offset {saved.snapshot_id.offset}, epoch {saved.snapshot_id.epoch}, "

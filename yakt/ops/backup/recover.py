@@ -24,7 +24,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.held_files import hold_files
-from yakt.logfiles.state import load_image
+from yakt.logfiles.state import UnreplayableError, load_image
 from yakt.ops.backup.arguments import add_shared_arguments
 from yakt.ops.backup.clock import check_clock, describe_clock, warn_if_ahead
 from yakt.ops.backup.only_voter import Survivor, name_in_other_files, name_of_lineage, recovered_state
@@ -35,6 +35,7 @@ from yakt.ops.backup.restored_state import RestoredState
 from yakt.ops.backup.running_voters import Running, check_voters
 from yakt.ops.backup.starting import start_command
 from yakt.raft.trust.rules import is_repair
+from yakt.server.damaged_directory import advice_for_unreplayable
 from yakt.server.moving_in import check_movable
 from yakt.storage import format as fmt
 from yakt.storage.store import LogLimits, Store, open_store
@@ -87,7 +88,7 @@ def run(arguments: argparse.Namespace) -> int:
                 f"{arguments.config} to node {config.node.id} of cluster {config.cluster.id}. Specify this node's own "
                 "file",
             )
-        image = _image(directory)
+        image = _image(directory, arguments.config)
         survivor = _describe(store, image, node_id)
         advise("\n".join(_report(directory, survivor)))
         if survivor.is_only_voter:
@@ -221,9 +222,12 @@ def _opened(directory: Path) -> Iterator[_Opened]:
         store.close()
 
 
-def _image(directory: Path) -> MetadataImage:
+def _image(directory: Path, config_file: Path | None) -> MetadataImage:
     """The metadata of the whole log. Raises YaktError if there is none, or if this release cannot read it."""
-    image = load_image(directory)
+    try:
+        image = load_image(directory)
+    except UnreplayableError as exc:
+        raise LogFileError(f"{exc}. Nothing was changed. {advice_for_unreplayable(directory, config_file)}") from None
     problems = list(unsupported_features(feature_levels(image)))
     if problems:
         raise LogFileError("\n".join(f"{directory}: {problem}" for problem in problems))

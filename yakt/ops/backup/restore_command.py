@@ -19,7 +19,7 @@ from yakt.ids import NodeId, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
 from yakt.image.image import MetadataImage
 from yakt.image.listener_names import DEFAULT_NAME, listener_names
 from yakt.logfiles.files import LogFileError
-from yakt.logfiles.state import IncompleteLogError
+from yakt.logfiles.state import IncompleteLogError, UnreplayableError
 from yakt.logfiles.streams import input_path
 from yakt.metadata.broker_properties import parse_properties
 from yakt.metadata.directories import is_directory_of_broker
@@ -80,7 +80,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--partial",
         action="store_true",
         help="if the log in the directory PATH is damaged before its end, restore the records before the damage, and "
-        "give up all later ones",
+        "give up all later ones. Also skip and name the records that cannot be replayed",
     )
     way = parser.add_mutually_exclusive_group()
     way.add_argument(
@@ -308,6 +308,11 @@ def _read_sources(arguments: argparse.Namespace, files: BrokerFiles) -> tuple[Ba
             f"{exc}. Nothing was changed. If there is no better source, add --partial, which "
             f"{report.gives_up(exc.end_offset, exc.reached_offset)}"
         ) from None
+    except UnreplayableError as exc:
+        raise LogFileError(
+            f"{exc}. Nothing was changed. If there is no better source, add --partial, which skips and names the "
+            "records that cannot be replayed"
+        ) from None
     if arguments.partial and backup.is_directory and backup.is_part:
         complain(f"warning: this restore {report.gives_up(backup.snapshot_id.offset, backup.reached_offset)}")
     if arguments.newer is None:
@@ -322,11 +327,25 @@ def _read(path: Path, *, is_for_kafka: bool, up_to_damage: bool = False) -> Back
     backup = read_backup(path, up_to_damage=up_to_damage)
     if backup.problems and not is_for_kafka:  # these problems only prevent YAKt from running the cluster
         raise LogFileError("\n".join(f"{path}: {problem}" for problem in backup.problems))
-    if is_for_kafka:
+    if backup.image.skipped:
+        _report_skipped(backup)
+    elif is_for_kafka:
         for_kafka.check_levels(backup)
     for note in (*backup.notes, *backup.leftovers, *(() if is_for_kafka else backup.obstacles)):
         complain(f"warning: {note}")
     return backup
+
+
+def _report_skipped(backup: Backup) -> None:
+    """Name the skipped records. Raises LogFileError if they may be valid records of a newer release."""
+    if backup.unknown_levels:
+        raise LogFileError("\n".join(f"{backup.path}: {problem}" for problem in backup.unknown_levels))
+    for line in backup.image.skipped_records.describe():
+        complain(f"warning: {line}")
+    complain(
+        "warning: the skipped changes are lost, even if they were acknowledged. Read them with yakt log, and repeat "
+        "those that you need before the brokers start, above all changes of retentions, users and ACLs"
+    )
 
 
 def _check_newer(backup: Backup, newer: Backup) -> None:
