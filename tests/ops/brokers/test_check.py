@@ -8,7 +8,10 @@ from tests.ops.brokers.inspections import CLUSTER, HOURS, MS, POLICY, findings
 from tests.support.checking import check, printed_commands
 from tests.support.polling import eventually
 from yakt.image.effective_configs import ConfigSource, EffectiveConfig
+from yakt.kafka import apis
+from yakt.kafka.messages.configs import DescribedConfig
 from yakt.metadata.certificates import Validity
+from yakt.ops.brokers.broker_links import BrokerLinks
 from yakt.ops.brokers.description import AUTHORIZER, PERMISSIONS, Doubt
 from yakt.ops.brokers.model import LogDir
 from yakt.testing import KafkaCluster
@@ -178,3 +181,26 @@ def test_a_stored_default_that_overrides_a_longer_retention_in_the_files_is_note
                 entity = f"broker/{owner.removeprefix('--entity-default')}"
                 kafka.client.ask("CONFIG SET", entity, **dict([setting.split("=")]))
         eventually(lambda: check(*brokers).keys() == before.keys())
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_brokers_that_agree_with_one_another_are_compared_with_the_node(monkeypatch):
+    ask_at = BrokerLinks.ask_at
+
+    async def with_leftover(links, address, api, request):
+        response = await ask_at(links, address, api, request)
+        if api is not apis.DESCRIBE_CONFIGS:
+            return response
+        leftover = (DescribedConfig("retention.ms", "1000", config_source=ConfigSource.TOPIC),)
+        results = [replace(one, configs=leftover) if one.resource_name == "t99" else one for one in response.results]
+        return replace(response, results=tuple(results))
+
+    with KafkaCluster(2) as cluster:
+        for number in range(260):  # A node does not describe that many in one response.
+            cluster.client.ask("TOPIC CREATE", f"t{number}")
+        cluster.create_topic("last", configs={"retention.ms": 5000})
+        options = "--bootstrap-server", cluster.bootstrap_servers
+        assert check(*options).keys().isdisjoint({"broker_state_differs", "state_unknown"})
+        monkeypatch.setattr(BrokerLinks, "ask_at", with_leftover)
+        assert check(*options)["broker_state_differs"]["examples"] == ["t99"]

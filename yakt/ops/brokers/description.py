@@ -22,7 +22,7 @@ from yakt.metadata import records as r
 from yakt.metadata.certificates import Validity
 from yakt.metadata.directories import LOST, MIGRATING, directory_of_broker
 from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION
-from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
 from yakt.ops.brokers.model import LogDir
@@ -123,6 +123,20 @@ class Description(msgspec.Struct, frozen=True, kw_only=True):
         return all(topic.topic_id != ZERO_UUID for topic in self.topics)
 
 
+CONTROLLER = -1
+"""Stands for the active controller among broker ids. Its own id will not do, because a combined server has both."""
+MISSING = "missing"
+"""The key of a `Difference` in whether a topic exists. The servers that lack the topic have a value for it."""
+
+
+class Difference(NamedTuple):
+    """A stored config on which servers disagree, with its value at each of them, or None where it is not set."""
+
+    resource: ConfigKey
+    key: str
+    values: Mapping[int, str | None]
+
+
 class Inspection(msgspec.Struct, kw_only=True):
     """What brokers have told about themselves, by their ids. A broker that has not told something is missing there."""
 
@@ -138,6 +152,7 @@ class Inspection(msgspec.Struct, kw_only=True):
     topic_sizes: dict[tuple[int, str], Mapping[str, int]] = {}
     """The bytes of each topic, by broker and directory."""
     certificates: dict[int, Validity] = {}
+    differences: list[Difference] = []
     doubts: list[Doubt] = []
 
 

@@ -94,6 +94,12 @@ async def ask_each(
     return dict(sorted(doubts.items()))
 
 
+async def applied_end_offset(links: BrokerLinks, address: Address) -> int:
+    """The offset below which a broker has applied the metadata log. Raises KafkaError."""
+    response: ApiVersionsResponse = await ask_briefly(links, address, apis.API_VERSIONS, _VERSIONS)
+    return response.finalized_features_epoch + 1
+
+
 async def supported_features(links: BrokerLinks, brokers: Mapping[int, Address]) -> dict[int, list[BrokerFeature]]:
     """The feature levels that each broker supports. A broker that does not answer, or names no release, is left out."""
     found = {}

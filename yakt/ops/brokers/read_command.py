@@ -2,7 +2,7 @@
 
 import argparse
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import trio
@@ -19,10 +19,12 @@ from yakt.line.grammar import parse
 from yakt.line.program_options import CONNECTION_OPTIONS
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.findings import Risk
 from yakt.metadata.printable import printable
 from yakt.metadata.queries import CheckCluster, Explain
 from yakt.metadata.request import Request
-from yakt.ops.brokers.broker_links import ContactLost, Unreachable
+from yakt.net.address import Address
+from yakt.ops.brokers.broker_links import BrokerLinks, ContactLost, Unreachable
 from yakt.ops.brokers.check import check_cluster
 from yakt.ops.brokers.cluster_arguments import open_links
 from yakt.ops.brokers.description import DescribedCluster, Description, Inspection
@@ -32,6 +34,7 @@ from yakt.ops.brokers.node_copies import read_copies
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.brokers.reads import Reads, read_of
 from yakt.ops.brokers.replica_logs import ask_replicas
+from yakt.ops.brokers.stored_settings import compare_servers
 from yakt.queries.replica_logs import NOT_ASKED, ReplicaLogs
 
 _OPTIONS = {"--bootstrap-server": "the address of a broker, HOST:PORT", "--command-config": "a client properties file"}
@@ -110,7 +113,25 @@ async def _check(arguments: argparse.Namespace, question: CheckCluster) -> Answe
         answering = answering_brokers(description)
         supported = await supported_features(links, answering)
         inspection = await inspect_brokers(links, answering, question.examples)
-        inspection.node_copies = await read_copies(links, description.quorum)
+        compared = {} if Risk.BROKER_STATE_DIFFERS in question.ignore else answering
+        await _add_comparisons(links, description, compared, inspection)
     for caveat in description.caveats:
         complain(f"yakt: warning: {caveat}")
     return check_cluster(description, supported, inspection, question, time.time())
+
+
+async def _add_comparisons(
+    links: BrokerLinks, description: Description, brokers: Mapping[int, Address], inspection: Inspection
+) -> None:
+    """Both parts run at once, so that a controller behind a firewall costs only one timeout."""
+
+    async def add_copies() -> None:
+        inspection.node_copies = await read_copies(links, description.quorum)
+
+    try:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(add_copies)
+            inspection.differences, doubts = await compare_servers(links, description, brokers)
+            inspection.doubts += doubts
+    except* KeyboardInterrupt:
+        raise KeyboardInterrupt from None  # The command line expects a bare exception, not an exception group.

@@ -144,8 +144,9 @@ class TopicFindings:
     def _reassign(self, risk: Risk, action: str, goal: str, examples: Sequence[Example]) -> _Remedy:
         if any(example.smallest_isr == 0 for example in examples):
             return "Replicas cannot be copied from an offline partition. Check again when it has a leader.", []
-        if self._facts.moves_can_delete:
-            first = f"First remove the risk {Risk.BROKER_DEFAULTS_DIFFER}, and check again."
+        if self._facts.moves_can_delete or self._facts.states_differ:
+            cause = Risk.BROKER_STATE_DIFFERS if self._facts.states_differ else Risk.BROKER_DEFAULTS_DIFFER
+            first = f"First remove the risk {cause}, and check again."
             return f"A new replica could delete records that are kept now. {first}", []
 
         advice = f"{action}. The commands limit the copying to {THROTTLE}/s, which you can change."
