@@ -11,7 +11,7 @@ The two ways have separate time slices, so observers that download the log do no
 observer that is far behind and has not had its turn within BEHIND_WAIT_S gets an empty response before its request
 would time out, and asks again. Each observer has one request at a time, and sends the next when it has read the
 response, so a slow observer simply gets fewer and larger responses. `yakt.controller.downloads` limits their size for a
-broker that does not receive them in time.
+broker that does not receive them in time. `returning_brokers` decides what a broker gets after a long absence.
 
 A broker that has caught up takes the first way only once. After that, the Kafka listener parks its fetches in
 `yakt.kafka.fan_out`, which needs no task for each broker, and calls `admit` and `respond` here.
@@ -26,11 +26,12 @@ from msgspec.structs import replace
 from yakt import budget
 from yakt.controller.downloads import SMALL_SIZE, Position, Response
 from yakt.errors import RefusedError
-from yakt.ids import NEVER, OffsetAndEpoch, ReplicaKey
+from yakt.ids import NEVER, Epoch, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.node.interface import FETCH_WAIT_MAX_MS, SharedResult, has_news
 from yakt.node.leadership import Leadership
 from yakt.node.observers.catch_up_slots import SLOTS, WAIT_MAX_S, CatchUpSlots
 from yakt.node.observers.foreign_brokers import ForeignBrokers, log_end_of
+from yakt.node.observers.returning_brokers import Offer, choose_offer
 from yakt.node.observers.shared_responses import Request, SharedResponses
 from yakt.node.replica.driver import Driver
 from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
@@ -109,7 +110,7 @@ class Observers:
         committed = core.leader_high_watermark or 0
         if not observer.was_current:  # A broker that serves clients needs no slot when a burst leaves it behind.
             if committed - request.fetch_offset > BEHIND_RECORDS:
-                return await self._catch_up(observer, request, sent_at)
+                return await self._answer_far_behind(observer, request, sent_at)
             observer.was_current = True
             self.slots.leave(observer)
         if has_news(request, committed) or request.max_wait_ms == 0:
@@ -169,6 +170,26 @@ class Observers:
             response = Response(_position_of(request), shared.size, is_one_batch, clock)
             active.downloads.note_response(request.replica.id, response)
         return shared
+
+    async def _answer_far_behind(
+        self, observer: "LogObserver", request: FetchRequest, sent_at: float
+    ) -> SharedResult[FetchResponse]:
+        """Tools and `yakt follow` have no node id, and want every record."""
+        offer = Offer.LOG
+        if request.replica is not None:
+            broker = self._driver.loader.image.brokers.get(request.replica.id)
+            offer = choose_offer(broker, request.fetch_offset, self._driver.core.quorum.log)
+
+        if offer is Offer.SNAPSHOT:
+            # The core offers its newest snapshot to an empty log. The broker's real log has passed all checks already.
+            as_if_empty = replace(request, fetch_offset=Offset(0), last_fetched_epoch=Epoch(0))
+            redirection = await self._redirect(observer, as_if_empty, sent_at)
+            return SharedResult(replace(redirection.message, high_watermark=None, records=()))
+
+        shared = await self._catch_up(observer, request, sent_at)
+        if offer is Offer.LOG:
+            return shared
+        return SharedResult(replace(shared.message, high_watermark=None), shared.size)
 
     async def _catch_up(
         self, observer: "LogObserver", request: FetchRequest, sent_at: float
