@@ -260,8 +260,7 @@ class RetentionGuard:
         intended = configured.keys() - _in_words(certain_losses(configured, answer.effective)).keys()
         intended |= _in_words(below_expected).keys() - unannounced.keys()
         findings = _in_words(loss for loss in below_recorded if loss.key in start.findings or loss.key not in intended)
-        is_new = bool(unannounced)
-        if unaccepted(self._goal, findings) and (is_new or not self._has_reached_all(broker, answer)):
+        if unaccepted(self._goal, findings) and not self._has_reached_all(broker, answer):
             self._conclude(broker, findings)
         else:
             self._tolerate(broker, answer)
