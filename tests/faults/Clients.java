@@ -120,6 +120,7 @@ public class Clients {
                 String old = "topic" + (number - 18);
                 report("changed delete " + old, admin.deleteTopics(List.of(old)).all());
             }
+            Recreations.step(admin, number);
         }
     }
 

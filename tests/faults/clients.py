@@ -60,7 +60,7 @@ class Clients:
 
     async def compile(self) -> None:
         cluster = self._cluster
-        sources = [_PRODUCERS / "Produce.java", Path(__file__).with_name("Clients.java")]
+        sources = [_PRODUCERS / "Produce.java", *Path(__file__).parent.glob("*.java")]
         options = ["-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{cluster.java.jars}/*", "-d", cluster.directory]
         await trio.run_process(["javac", *options, *sources])
 

@@ -169,7 +169,7 @@ class Cluster:
             "listeners": f"CONTROLLER://{self.hosts[number]}:{CONTROLLER_PORT}",
             "leader.imbalance.check.interval.seconds": str(REBALANCE_S),
             "min.insync.replicas": str(recommended.MIN_ISR),
-            **(security.controller_properties(self.certs, number) if self.certs else {}),
+            **(security.controller_properties(self.certs, number) if self.certs else security.WITHOUT_LOGINS),
         }
         return _LaunchedController(
             **self.identity("controller", number),
@@ -212,6 +212,8 @@ class Cluster:
             del broker.more["controller.socket.timeout.ms"]  # The manuals up to 0.7.0 do not recommend it.
         if self.certs:
             security.secure(broker, self.certs, self.options.kafka)
+        else:
+            broker.more |= security.WITHOUT_LOGINS
         self.disks[number] = HangingDisk.of_broker(broker)
         launch_with(broker, *self.machines[number].enter)
         return broker

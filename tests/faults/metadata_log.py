@@ -24,15 +24,23 @@ def read_batches(data: Path) -> list:
         return [batch for one in found for batch in single_batches(one)]
 
 
-def newest_metadata(logs: Iterable[Sequence]) -> Metadata:
-    """Replay the log that would win an election. A log that starts with a snapshot is continued from the others."""
+def _newest_log(logs: Iterable[Sequence]) -> list:
+    """The log that would win an election. A log that starts with a snapshot is continued from the others."""
     batches: list = []
     for log in sorted(filter(None, logs), key=lambda log: (log[-1].leader_epoch, log[-1].end_offset)):
         older, newer = ([one for one in batches if one.end_offset <= log[0].base_offset], log)
         if log[0].base_offset == 0 or older:
             batches = [*older, *newer]
+    return batches
+
+
+def newest_records(logs: Iterable[Sequence]) -> list:
+    return [record for batch in _newest_log(logs) if not batch.control for record in decode_batch(batch.body)]
+
+
+def newest_metadata(logs: Iterable[Sequence]) -> Metadata:
     replay = _Replay()
-    for batch in batches:
+    for batch in _newest_log(logs):
         at = int.from_bytes(batch.body[_MAX_TIMESTAMP]) / 1000
         replay.found.leaders += [(at, one.leader_id) for one in batch.control if hasattr(one, "leader_id")]
         for record in () if batch.control else decode_batch(batch.body):

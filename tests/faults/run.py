@@ -15,20 +15,27 @@ from confluent_kafka import KafkaException
 
 from tests.bench.crashes.cluster import say
 from tests.faults.availability import SESSION_S, unhealed
+from tests.faults.broker_states import answered_state, differences, logged_state
 from tests.faults.clients import Clients
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import BROKER_PORT, Cluster
 from tests.faults.history import LEDGER, LEDGER_PARTITIONS, PARTITIONS, TOPIC, History
 from tests.faults.injection import Injector
 from tests.faults.markers import parse_ledger, parse_skips
+from tests.faults.metadata_log import newest_records
 from tests.faults.operations import Operator
 from tests.faults.report import describe_event
 from tests.faults.schedule import BROKERS, CONTROLLERS, GROUPS, OPERATIONS, ROLES, Step, latest_end, victims
 from tests.kafka.lab import checks
 from tests.kafka.lab.load import read_all
 from yakt.errors import YaktError
+from yakt.kafka.client import KafkaError
 from yakt.lab.dev import processes
+from yakt.net.address import Address
+from yakt.ops.command_config.client_settings import load_client_settings
 
 HEALING_S = 150
+AGREEMENT_S = 30
+"""How long the brokers may differ from the log after the clients have ended."""
 _POLL_S = 0.5
 _PROPAGATION_S = 1.0
 """The time in which healthy brokers learn of an election."""
@@ -57,6 +64,7 @@ async def run(directory: Path, history: History) -> None:
                 processes.kill_all(clients.processes)
                 with _timed("reading back", history):
                     await _read_back(cluster, clients, history)
+                    await _compare_brokers(cluster, clients, history)
             finally:
                 processes.kill_all([*clients.processes, *cluster.servers.values()])
     history.problems += _errors_in_logs(directory)
@@ -130,8 +138,8 @@ async def _heal(cluster: Cluster, clients: Clients, history: History) -> None:
     history.problems += [f"{HEALING_S} s after the last fault: {one}" for one in left]
 
 
-async def _wait_until_empty(look: Callable[[], Awaitable[list[str]]]) -> list[str]:
-    deadline = trio.current_time() + HEALING_S
+async def _wait_until_empty(look: Callable[[], Awaitable[list[str]]], within_s: float = HEALING_S) -> list[str]:
+    deadline = trio.current_time() + within_s
     while (left := await look()) and trio.current_time() < deadline:  # noqa: ASYNC110 (files announce no change)
         await trio.sleep(_POLL_S)
     return left
@@ -172,6 +180,28 @@ async def _read_back(cluster: Cluster, clients: Clients, history: History) -> No
     async with trio.open_nursery() as nursery:
         for topic in (TOPIC, LEDGER):
             nursery.start_soon(read_topic, topic)
+
+
+async def _compare_brokers(cluster: Cluster, clients: Clients, history: History) -> None:
+    settings = load_client_settings(clients.properties)
+
+    async def compare() -> list[str]:
+        logged = logged_state(newest_records(cluster.metadata_logs().values()))
+        found = []
+        for broker in BROKERS:
+            try:
+                answered = await answered_state(broker, Address(cluster.hosts[broker], BROKER_PORT), settings)
+            except KafkaError as error:
+                found.append(f"the state of broker {broker} is unknown: {error}")
+            else:
+                found += differences(broker, answered, logged)
+        return found
+
+    for difference in await _wait_until_empty(compare, AGREEMENT_S):
+        if cluster.options.kafka:
+            say(f"On Kafka's controllers, {difference}")  # They do not prevent these bugs of the brokers.
+        else:
+            history.problems.append(difference)
 
 
 def _read_markers(cluster: Cluster, history: History) -> None:

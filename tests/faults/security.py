@@ -11,6 +11,11 @@ from yakt.ops.certs import make_authority, make_certificates
 _MECHANISM = "SCRAM-SHA-512"
 _USERS = ("admin", "broker")
 _SUPER_USERS = {"super.users": "User:admin;User:broker"}
+WITHOUT_LOGINS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+}
+"""Kafka's servers store and describe ACLs only if they have an authorizer."""
 USER_COMMANDS = (
     *(f'SCRAM SET {user} password="{PASSWORDS[user]}" mechanism={_MECHANISM}' for user in _USERS),
     "ACL ADD cluster/ principal=User:broker operation=CLUSTER_ACTION",

@@ -67,6 +67,12 @@ def test_hanging_syncs_get_healthy_brokers_fenced_on_an_earlier_release(report):
 
 
 @pytest.mark.before_release
+def test_a_restarted_broker_revives_deleted_configs_on_an_earlier_release(report):
+    text = report("--elect --commit b0a3df48", "15 1 restart 11")
+    assert "broker 11 says, unlike the log, that topic again" in text
+
+
+@pytest.mark.before_release
 def test_unclean_elections_lose_records(report):
     text = report("--unclean", "5 27 cut 11 all; 30 25 kill 12; 30 25 kill 13")
     assert "records of java with acks=all are lost" in text
