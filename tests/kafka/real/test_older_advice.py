@@ -44,7 +44,7 @@ OLD_TOOLS = {
 }
 
 
-@pytest.mark.parametrize(("version", "leftover"), [(OLDEST_KRAFT, "-1"), ("3.4.0", None)])
+@pytest.mark.parametrize(("version", "leftover"), [(OLDEST_KRAFT, ["refused"]), ("3.4.0", [])])
 async def test_an_old_log_is_followed_opened_and_restored_with_its_configs(kafka_tools, tmp_path, version, leftover):
     kafka_tools(OLDEST)  # This skips the test without Java or Maven.
     login = tmp_path / "client.properties"
@@ -69,7 +69,8 @@ async def test_an_old_log_is_followed_opened_and_restored_with_its_configs(kafka
 
             await yakt("log", str(data), "--verify")
             image = opened(data).image
-            assert (image.skipped, image.config(TOPIC_CONFIG, "refused", "retention.ms")) == (0, leftover)
+            assert (image.skipped, image.config(TOPIC_CONFIG, "refused", "retention.ms")) == (0, None)
+            assert list(image.leftovers.by_topic) == leftover
 
             await kafka.lose_metadata()
             said = await yakt("snapshot", "restore", str(tmp_path / "backup"), "--kafka", str(data))

@@ -69,6 +69,7 @@ def restore(machine, source=DATA):
     return told, image.configs_set(2, "orders")
 
 
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("history", [DELETED, REFUSED])
 @pytest.mark.parametrize("after", [[], [[NEW]]])
 def test_the_config_of_a_missing_topic_is_named_and_changes_neither_image_nor_hash(machine, history, after):
@@ -105,6 +106,7 @@ def test_a_topic_gets_the_configs_before_it_even_if_its_batch_is_replayed_in_par
     assert not image.leftovers.by_topic
 
 
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("cure", [[UNLIMITED], [UNLIMITED, UNSET], [r.RemoveTopicRecord(NEW.topic_id)]])
 def test_an_inherited_config_prevents_a_migration_until_it_is_replaced(machine, cure):
     write([*DELETED, [NEW]], [NEW, SHORT])
