@@ -4,7 +4,7 @@ import pytest
 
 from tests.controller.cluster import Cluster, assert_equal, metrics
 from tests.controller.typed_lines import command_of, run
-from yakt.controller import active, record_writer, replay_bugs
+from yakt.controller import active, delta, record_writer, replay_bugs
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
@@ -92,6 +92,19 @@ def test_many_deletions_start_one_step_that_counts_for_no_limit_or_dry_run(clust
     assert batches(cluster) == [STEP + [r.RemoveTopicRecord] * MANY]
     cluster.commit()
     assert cluster.records_of(deletions) == []
+
+
+@pytest.mark.parametrize("has_later_batch", [False, True])
+def test_a_large_commit_reports_its_changes_in_the_order_of_the_log(cluster, monkeypatch, has_later_batch):
+    monkeypatch.setattr(delta, "MANY_CHANGES", 1)
+    for number, line in enumerate([CREATE, "TOPIC DELETE t", CREATE, "BROKER UNREGISTER 1"]):
+        cluster.submit(command_of(cluster, line), request=str(number))
+    cluster.seal()
+    if has_later_batch:
+        cluster.submit(c.DeleteTopic("t"))
+    cluster.commit(1)  # This compares the changes, rows and hash with a follower's.
+    offsets = [change.offset for change in cluster.told]
+    assert offsets == sorted(offsets)
 
 
 @pytest.mark.parametrize(("resource", "expected"), [("broker/", True), ("topic/t", False)])
