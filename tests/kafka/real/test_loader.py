@@ -39,6 +39,7 @@ WITH_ALL_BUGS = "4.1.1"
 IN_CI = (WITH_ALL_BUGS, NEWEST)
 SAMPLE_HISTORIES = 8
 SAMPLE_LENGTH = 8
+EXTRA_DRAWS_MAX = 200
 
 
 @pytest.fixture(scope="module")
@@ -48,6 +49,15 @@ def sample():
     for name, family in FAMILIES.items():
         random = Random(name)
         chosen[name] = [histories.random_history(family, random, SAMPLE_LENGTH) for _ in range(SAMPLE_HISTORIES)]
+
+        # Some lines are accepted only in rare states.
+        for _ in range(EXTRA_DRAWS_MAX):
+            unused = set(family.lines).difference(*chosen[name])
+            if not unused:
+                break
+            history = histories.random_history(family, random, SAMPLE_LENGTH)
+            if unused.intersection(history):
+                chosen[name].append(history)
     for name, history, _ in BUGS.values():
         chosen[name].append(history)
     return chosen
