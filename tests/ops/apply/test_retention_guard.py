@@ -301,6 +301,25 @@ def test_an_accepted_override_of_one_broker_is_tolerated_until_it_is_removed():
     assert stopped(world, directory) == ["start 11", "hold 11"]
 
 
+def test_a_shortening_that_nobody_has_accepted_excuses_no_later_start():
+    world, directory = renewed()
+    crash(world, BROKER_IDS)
+    world.override_ms = DAY_MS
+    held_back(world, directory)
+    done(world, directory)
+    unit(world, 12).override_ms = None
+    crash(world, [11])
+    assert stopped(world, directory) == ["start 11", "hold 11"]
+
+
+def test_a_tolerated_override_does_not_excuse_a_rejected_default():
+    world, directory = renewed(override_ms=DAY_MS)
+    world.stored_ms = 1000 * DAY_MS
+    world.rejects_stored = True
+    crash(world, [11])
+    assert stopped(world, directory) == ["start 11", "hold 11"]
+
+
 def test_a_broker_that_loses_a_longer_override_while_it_is_down_gets_a_warning():
     world, directory = renewed(override_ms=1000 * DAY_MS)
     directory.renewal -= 1

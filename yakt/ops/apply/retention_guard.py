@@ -178,7 +178,11 @@ class RetentionGuard:
 
         # Two cleanup policies can each lose what the other keeps, so the broker's own is applied last.
         least = _lowered({**configured, **of_peers}, configured)
-        return Retentions(_lowered(least, self._ledger().tolerated.get(str(broker.id), {})), stored)
+
+        # A stored default takes precedence over any override, unless the broker rejects that default.
+        tolerated = self._ledger().tolerated.get(str(broker.id), {})
+        overrides = {key: value for key, value in tolerated.items() if key not in stored}
+        return Retentions(_lowered(least, overrides), stored)
 
     def _ask_peers(self, plan: Plan, brokers: Sequence[Server]) -> Values:
         """The most that some of the other brokers keep. Empty if none answers."""
@@ -263,7 +267,8 @@ class RetentionGuard:
         if unaccepted(self._goal, findings) and not self._has_reached_all(broker, answer):
             self._conclude(broker, findings)
         else:
-            self._tolerate(broker, answer)
+            if not unaccepted(self._goal, findings):  # A loss that has merely reached all brokers excuses nothing.
+                self._tolerate(broker, answer)
             self._let_pass(broker, findings | unannounced)
         return {}
 
