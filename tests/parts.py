@@ -40,7 +40,8 @@ PARTS = {
         "levels tools trimmed_log"
     ),
     "advice": _real("older_advice pasted_advice"),
-    "states": _real("http_routes long_absence stuck_start"),
+    "states": _real("http_routes loader long_absence restarted_brokers stuck_start"),
+    "leftovers": _real("leftovers"),
     "suite": ("tests/kafka/suite/",),
     "failures": _real(
         "best_replica crash_detection damaged_batch demotion failures late_requests replaced_disks tolerated_failures"

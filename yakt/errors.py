@@ -67,6 +67,10 @@ class ReplayError(YaktError):
     """
 
 
+class HashMismatchError(ReplayError):
+    """The state differs from the hash that a leader has stored. Either can be wrong, so nothing may be skipped."""
+
+
 class ViolationError(YaktError):
     """The simulator found that an invariant does not hold. `check` is its name, such as `S3 VoteOnce`."""
 

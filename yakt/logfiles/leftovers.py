@@ -6,14 +6,16 @@ has the topic's creation, it also has every config that was ever set for that to
 
 import zlib
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import islice
 
 import attrs
 from msgspec.structs import replace
 
 from yakt.batch import RecordBatch
-from yakt.errors import CodecError
+from yakt.errors import CodecError, ReplayError, StorageError
 from yakt.ids import ZERO_UUID, OffsetAndEpoch
+from yakt.image import from_log
 from yakt.image.image import MetadataImage
 from yakt.image.replay.configs import configs as replay_configs
 from yakt.image.row_records import config_records
@@ -30,6 +32,8 @@ from yakt.wire import batch as wire
 
 PAGE = "docs/leftovers.md"
 NAMED_MAX = 20
+IN_USE_NAMED_MAX = 1000
+"""An existing topic may rely on a dropped config to keep its records, so far more of those are named."""
 _SAMPLES = (TopicRecord("", ZERO_UUID), RemoveTopicRecord(ZERO_UUID), ConfigRecord(TOPIC_CONFIG, "", "", None))
 _PREFIXES = tuple(encode(sample)[:2] for sample in _SAMPLES)
 """How the values of these types start. Most other records are of partitions, and need not be decoded."""
@@ -51,6 +55,8 @@ def drop_inherited(files: HeldFiles, snapshot_id: OffsetAndEpoch, image: Metadat
         return SnapshotCheck()
     logged = _logged_keys(files, snapshot_id)
     inherited = [record for record in stored if _is_inherited(record, logged)]
+    if inherited and _leader_has_same_state(files, snapshot_id):
+        return SnapshotCheck()
 
     offset = snapshot_id.offset - 1
     replay_configs(image, [(replace(record, value=None), offset, None) for record in inherited])
@@ -58,6 +64,28 @@ def drop_inherited(files: HeldFiles, snapshot_id: OffsetAndEpoch, image: Metadat
     for record in inherited:
         image.leftovers.note(record, offset)
     return SnapshotCheck(inherited, [record for record in stored if record.resource_name not in logged])
+
+
+def _leader_has_same_state(files: HeldFiles, snapshot_id: OffsetAndEpoch) -> bool:
+    """Whether the next hash in the log confirms the snapshot as it is.
+
+    YAKt up to 0.12.0 has taken over inherited configs in a migration. They are part of that cluster's metadata now.
+    """
+    with suppress(CodecError, ReplayError, StorageError):
+        loading = from_log.SnapshotImage(snapshot_id, checked_batches(dict(files.snapshots)[snapshot_id], snapshot_id))
+        while loading.load_piece():
+            pass
+        image = loading.image
+        for found in scan(files.segments):
+            if isinstance(found, Break):
+                continue
+            _, _, batch = found
+            if batch.base_offset > image.end_offset:
+                break
+            from_log.replay(image, batch)
+            if image.hash_agreed_offset >= snapshot_id.offset:
+                return True
+    return False
 
 
 def may_have_inherited(files: HeldFiles) -> bool:
@@ -138,8 +166,10 @@ def dropped_warnings(image: MetadataImage) -> list[str]:
     if not dropped:
         return []
     dropped.sort(key=lambda record: image.topics.get(record.resource_name) is None)
+    in_use = sum(image.topics.get(record.resource_name) is not None for record in dropped)
+    named = _named(dropped, max(NAMED_MAX, min(in_use, IN_USE_NAMED_MAX)))
     return [
-        f"Kafka has kept configs of deleted or refused topics, which YAKt leaves out: {_named(dropped)}. Brokers can "
+        f"Kafka has kept configs of deleted or refused topics, which YAKt leaves out: {named}. Brokers can "
         "still apply them to a later topic of the same name. If such a topic needs one of these values, set it "
         f"before any broker starts with restored or reloaded metadata ({PAGE})"
     ]
@@ -183,7 +213,7 @@ def restore_warnings(image: MetadataImage, check: SnapshotCheck) -> list[str]:
     ]
 
 
-def _named(records: Sequence[ConfigRecord]) -> str:
-    shown = (f"topic/{record.resource_name} {record.name}={record.value!s:.40}" for record in records[:NAMED_MAX])
-    more = f", and {len(records) - NAMED_MAX} more" if len(records) > NAMED_MAX else ""
+def _named(records: Sequence[ConfigRecord], limit: int = NAMED_MAX) -> str:
+    shown = (f"topic/{record.resource_name} {record.name}={record.value!s:.40}" for record in records[:limit])
+    more = f", and {len(records) - limit} more" if len(records) > limit else ""
     return printable(", ".join(shown)) + more

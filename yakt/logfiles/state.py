@@ -12,7 +12,7 @@ import attrs
 from msgspec.structs import replace
 
 from yakt.batch import RecordBatch
-from yakt.errors import CodecError, ReplayError, StorageError
+from yakt.errors import CodecError, HashMismatchError, ReplayError, StorageError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.image import from_log
 from yakt.image.image import MetadataImage
@@ -149,7 +149,8 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
             count_records(image.end_offset - start)
     except (CodecError, ReplayError) as exc:
         if not any(unsupported_features(feature_levels(image))):  # which would explain why the record is unknown
-            raise UnreplayableError(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
+            error = LogFileError if isinstance(exc, HashMismatchError) else UnreplayableError
+            raise error(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
     findings = [_dated(finding, files, image) for finding in store.findings]
     findings += dropped_configs(image)
     findings += [FileFinding(ReasonCode.LEFTOVER_CONFIGS, text, "none") for text in dropped_warnings(image)]

@@ -43,6 +43,7 @@ def advice_for_unreplayable(directory: Path, file: Path | None) -> str:
     aside = shlex.quote(str(_unused_name(directory.absolute())))
     configuration = "CONFIGURATION" if file is None else shlex.quote(str(file))
     return (
+        "If a newer release of YAKt or Kafka has written this record, upgrade YAKt. "
         "If another voter can replay this record, restore nothing, and see docs/troubleshooting.md. If none can, stop "
         "all nodes and brokers, and choose the node whose log ends last. Move the directories of the other nodes away, "
         f"so that they start empty. At the chosen node, move the directory to {aside}, and run `yakt snapshot restore "

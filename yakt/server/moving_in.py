@@ -20,6 +20,7 @@ from yakt.logfiles.stretches import Break, scan
 from yakt.metadata.codec import decode_values
 from yakt.metadata.features import METADATA_VERSION
 from yakt.metadata.records import FeatureLevelRecord, Record, RegisterBrokerRecord, ZkMigrationStateRecord
+from yakt.metadata.retention import TOPIC_KEYS
 from yakt.metadata.tags import ORIGIN
 from yakt.storage import format as fmt
 from yakt.storage.snapshots import checked_batches
@@ -27,7 +28,7 @@ from yakt.storage.snapshots import checked_batches
 
 def check_movable(directory: Path) -> None:
     """Raise StorageError if the log ends at too low a metadata.version, or during a migration from ZooKeeper, or if
-    a topic in the snapshot has inherited the configs of a deleted one.
+    a topic in the snapshot has inherited a deleted topic's config that can delete records.
 
     A log that a node of YAKt has written to is not refused, since that would only leave its cluster without a quorum.
     """
@@ -60,7 +61,8 @@ def _inherited_configs(directory: Path) -> list[str]:
         files = hold_files(directory / fmt.LOG_DIRECTORY, closing)
         if leftovers.may_have_inherited(files):
             state = whole_state(files, closing)
-            return leftovers.migration_obstacles(state.image, state.snapshot_check.inherited)
+            deleting = [record for record in state.snapshot_check.inherited if record.name in TOPIC_KEYS]
+            return leftovers.migration_obstacles(state.image, deleting)
     return []
 
 

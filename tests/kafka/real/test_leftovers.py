@@ -304,6 +304,7 @@ async def test_two_nodes_that_agree_survive_a_leader_with_a_leftover_by_a_rollba
             trio.from_thread.run_sync(node.start, scene.nursery)
             eventually(lambda node=node: node.state == "down")
             assert "differs from the leader's" in node.log_path.read_text()
+            assert "--partial" not in node.log_path.read_text()
         scene.stop(scene.nodes[0])
         listed = [subprocess.check_output(yakt_command("open", str(one.data), "fetch")) for one in others]
         assert [b"orders" in one and b"retention.ms" not in one for one in listed] == [True, True]

@@ -121,6 +121,13 @@ def test_an_inherited_config_prevents_a_migration_until_it_is_replaced(machine, 
     check_movable(DATA)
 
 
+def test_a_node_still_starts_with_an_inherited_config_that_deletes_nothing(machine):
+    write([*DELETED, [NEW]], [NEW, r.ConfigRecord(2, "orders", "max.message.bytes", "5000")])
+    check_movable(DATA)
+    machine.translate(DEDICATED)
+    assert "max.message.bytes=5000" in machine.check(5)
+
+
 def test_a_log_is_intact_although_a_topic_has_inherited_from_a_refused_one(machine):
     write([*REFUSED, [NEW]], [NEW, SHORT])
     assert NAMED in machine.run("log data --verify", 0)
@@ -136,6 +143,30 @@ def test_a_restore_drops_an_inherited_config_before_it_checks_the_leaders_hash(m
     assert NAMED in machine.run("log data --verify", 5)
     told, configs = restore(machine)
     assert (NAMED in told, configs) == (True, {})
+
+
+def hash_of(*records):
+    return image_hash_record(ImageHashTag(HASH_FORM, 7, snapshot.load([[*START, *records]], 1, 1).hash, 0))
+
+
+def test_an_inherited_config_that_a_leader_has_taken_over_is_restored(machine):
+    write([*DELETED, [NEW]], [NEW, SHORT], [[hash_of(NEW, SHORT)]])
+    assert restore(machine)[1] == {"retention.ms": "1000"}
+
+
+@pytest.mark.parametrize("flag", ["", "--partial"])
+def test_no_restore_skips_a_hash_that_contradicts_the_snapshot(machine, flag):
+    for segment in write([*DELETED, [NEW]], [NEW, SHORT], [[hash_of(NEW)]])[:5]:
+        segment.unlink()
+    told = machine.run(f"snapshot restore data --kafka {formatted(Path('restored'), 1)} {flag}", 1)
+    assert "differs from the leader's" in told
+    assert "add --partial" not in told
+
+
+def test_a_restore_names_every_config_that_it_takes_from_an_existing_topic(machine):
+    topics = [r.TopicRecord(f"t{number}", b"%016d" % number) for number in range(30)]
+    write([topics], [*topics, *(r.ConfigRecord(2, topic.name, "retention.ms", "-1") for topic in topics)])
+    assert restore(machine)[0].count("retention.ms=-1") == len(topics)
 
 
 def test_a_topic_that_is_created_twice_in_one_batch_does_not_own_the_first_configs(machine):
