@@ -40,7 +40,8 @@ PARTS = {
         "levels tools trimmed_log"
     ),
     "advice": _real("older_advice pasted_advice"),
-    "states": _real("http_routes loader long_absence restarted_brokers stuck_start"),
+    "states": _real("http_routes long_absence restarted_brokers stuck_start"),
+    "loader": _real("loader"),
     "leftovers": _real("leftovers"),
     "suite": ("tests/kafka/suite/",),
     "failures": _real(

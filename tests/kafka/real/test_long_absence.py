@@ -1,6 +1,7 @@
 """Brokers that return to a node which has a week of log that they lack."""
 
 import re
+import shutil
 import time
 from types import SimpleNamespace
 
@@ -64,11 +65,14 @@ async def test_only_a_starting_broker_gets_the_snapshot_and_it_never_uses_an_old
         for topic in "orders", "expiring":
             await ok(node, f"TOPIC CREATE {topic} assignment=[[11]] config.retention.ms=1000")
         await ok(node, "TOPIC CREATE deleted assignment=[[12]]")
+        await ok(node, "SNAPSHOT CREATE wait=true")
         await in_thread(records.produce, "orders", "expiring", "deleted")
 
         servers.pause(running.id)
         starting.terminate()
         await starting.wait_until("down")
+        older = max(node.config.node.data.glob("__cluster_metadata-0/0*.checkpoint"))
+        shutil.copy(older, starting.data[0] / "__cluster_metadata-0")
         await until(lambda: is_fenced(node, running))
         epoch = (await ok(node, "QUORUM SHOW")).pairs["epoch"]
         await node.kill()
@@ -85,7 +89,9 @@ async def test_only_a_starting_broker_gets_the_snapshot_and_it_never_uses_an_old
         await until(lambda: all(int(path.stem) for path in segments_of(starting, "expiring")))
         assert await in_thread(records.read, "orders") == records.acknowledged["orders"]
         newest = max(snapshots_in(node.config.node.data))
-        assert snapshots_in(starting.data[0]) == {newest}
+        # If Kafka loaded this snapshot on top of the broker's own, it could lose SCRAM users.
+        loaded = re.findall(r"handleLoadSnapshot\(([\d-]+)\)", starting.log_path.read_text())
+        assert set(loaded) == {newest.removesuffix(".checkpoint")}
         published = re.findall(r"Publishing initial metadata at offset \D+(\d+)", starting.log_path.read_text())
         assert int(published[-1]) + 1 >= int(newest.partition("-")[0])
 
