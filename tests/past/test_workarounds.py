@@ -1,5 +1,7 @@
 """Readers of the past see nothing of the records that only work around the bugs in Kafka's replay."""
 
+import trio
+
 from tests.controller.replay_bugs import without_workarounds
 from tests.node.client import make_client
 from tests.node.cluster import Cluster
@@ -50,6 +52,24 @@ async def test_answers_differ_only_in_their_offsets(nursery, autojump_clock):
         expected = await answers(plain, WRITES + MIN_ISR + READS)
     assert await answers(guarded, WRITES + MIN_ISR + READS) == expected
     assert guarded.service.applied_end_offset == plain.service.applied_end_offset + 6
+
+
+async def test_a_watch_gets_the_same_events(nursery, autojump_clock):
+    async def watched():
+        client = make_client(Cluster(size=1, trio_clock=True).up()[0], nursery)
+        watch = client.service.watch(None, None, None)
+        await answers(client, WRITES + MIN_ISR)
+        events = []
+        with trio.move_on_after(1):
+            while event := await anext(watch):
+                events.append((event.kind, event.say))
+        await watch.aclose()
+        return events
+
+    with without_workarounds():
+        expected = await watched()
+    assert {"topic", "config"} <= {kind for kind, _ in expected}
+    assert await watched() == expected
 
 
 async def test_the_state_can_be_read_at_every_offset(nursery, autojump_clock):

@@ -471,8 +471,8 @@ SHAPED = (
         edits=(
             (
                 "yakt/controller/active.py",
-                "        return self._write(decision, records, request.origin, crc, values)",
-                "        return self._write(decision, records, without_request(request.origin), crc, values)",
+                "decision, records, request.origin, crc, values)",
+                "decision, records, without_request(request.origin), crc, values)",
             ),
         ),
         checks=frozenset({"S16"}),
