@@ -7,6 +7,7 @@ has the topic's creation, it also has every config that was ever set for that to
 import zlib
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import cache
 from itertools import islice
 
 import attrs
@@ -35,8 +36,7 @@ NAMED_MAX = 20
 IN_USE_NAMED_MAX = 1000
 """An existing topic may rely on a dropped config to keep its records, so far more of those are named."""
 _SAMPLES = (TopicRecord("", ZERO_UUID), RemoveTopicRecord(ZERO_UUID), ConfigRecord(TOPIC_CONFIG, "", "", None))
-_PREFIXES = tuple(encode(sample)[:2] for sample in _SAMPLES)
-"""How the values of these types start. Most other records are of partitions, and need not be decoded."""
+"""The types that matter here. Most other records are of partitions, and need not be decoded."""
 
 
 @attrs.frozen
@@ -134,10 +134,16 @@ def _note_keys(logged: dict[str, set[str]], batch: Iterable[Record]) -> None:
                 logged[record.resource_name].add(record.name)
 
 
+@cache
+def _prefixes() -> tuple[bytes, ...]:
+    """How the values of `_SAMPLES` start. As a constant, this would generate their encoders at every node's start."""
+    return tuple(encode(sample)[:2] for sample in _SAMPLES)
+
+
 def _topics_and_configs(batch: RecordBatch, count: int | None = None) -> Iterator[Record]:
     """The creations, deletions and configs of topics among the first `count` records. Raises CodecError."""
     for value in () if batch.control else islice(wire.values(batch.body), count):
-        if value.startswith(_PREFIXES):
+        if value.startswith(_prefixes()):
             record = decode(value)
             if not isinstance(record, ConfigRecord) or record.resource_type == TOPIC_CONFIG:
                 yield record

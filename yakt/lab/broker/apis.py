@@ -5,6 +5,7 @@ import attrs
 from yakt.kafka import apis as controller
 from yakt.kafka.apis import Api
 from yakt.lab.broker.messages import descriptions, groups, logs, offsets, transactions
+from yakt.metadata import features
 
 APIS: dict[int, Api] = {}
 """By key."""
@@ -57,7 +58,7 @@ DESCRIBE_TOPIC_PARTITIONS = _offer(controller.DESCRIBE_TOPIC_PARTITIONS)
 SHARE_GROUP_HEARTBEAT = _offer(Api(76, "ShareGroupHeartbeat", 1, 1, 0, groups))
 """Offered only to be refused. If this API is missing, librdkafka's share consumer waits without any error."""
 
-TRANSACTION_VERSION = "transaction.version"
+TRANSACTION_VERSION = features.TRANSACTION_VERSION
 FEATURES = {"group.version": 1, TRANSACTION_VERSION: 1}
 """The levels that a new cluster gets, besides those of the controller's own features."""
 LEVELS_MAX = {"share.version": 0, "streams.version": 0, TRANSACTION_VERSION: 1}

@@ -86,13 +86,15 @@ def _cure(facts: Facts, exposed: Mapping[int, int]) -> list[str]:
     return [set_config(facts, owner, RETENTION_MS.key, value) for owner, value in retentions.items()]
 
 
+def has_resetting_default(state: State, broker_id: int) -> bool:
+    """Whether the stored configs set off the bug in this broker, if its release has it."""
+    stored = {*state.configs_set(BROKER_CONFIG, ""), *state.configs_set(BROKER_CONFIG, str(broker_id))}
+    has_topic_default = not stored.isdisjoint(BROKER_SYNONYMS.values())
+    return has_topic_default and RETENTION_MS.key not in stored
+
+
 def _suspected(state: State, facts: Facts) -> Iterator[Finding]:
-    suspects = []
-    for broker_id in facts.possibly_old_brokers:
-        stored = {*state.configs_set(BROKER_CONFIG, ""), *state.configs_set(BROKER_CONFIG, str(broker_id))}
-        has_topic_default = not stored.isdisjoint(BROKER_SYNONYMS.values())
-        if has_topic_default and RETENTION_MS.key not in stored:
-            suspects.append(broker_id)
+    suspects = [broker_id for broker_id in facts.possibly_old_brokers if has_resetting_default(state, broker_id)]
     if suspects:
         yield Finding(
             Risk.RETENTION_CAN_RESET,
