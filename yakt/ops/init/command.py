@@ -12,7 +12,7 @@ from yakt.config.example import new_cluster_id
 from yakt.console.exit_status import DONE
 from yakt.console.invocation import find_program
 from yakt.metadata.kafka_releases import NEWEST_RELEASE
-from yakt.ops.certs import AUTHORITY_DAYS, DAYS
+from yakt.ops.certs import AUTHORITY_DAYS, DAYS, renewal_obstacle
 from yakt.ops.directory import disk, logins, templates
 from yakt.ops.directory.layout import Layout, plan_cluster, refusal
 from yakt.ops.directory.manifest import format_manifest
@@ -111,10 +111,12 @@ def _create_cluster(directory: Path, arguments: argparse.Namespace) -> None:
             [Step(f"{guide.directory} now has the files of the cluster {layout.cluster_id}"), *guide.for_cluster()]
         )
 
+    warnings = list(first_steps.warnings(layout))
+    if obstacle := renewal_obstacle():
+        warnings.append(obstacle)
+
     def journal_of(files: dict[Path, str]) -> journal.Journal:
-        return journal.Journal(
-            task, to_do, list(first_steps.warnings(layout)), {str(path): (None, text) for path, text in files.items()}
-        )
+        return journal.Journal(task, to_do, warnings, {str(path): (None, text) for path, text in files.items()})
 
     if not directory.exists():
         # A new directory appears with all its files, so its journal only keeps the steps until they are printed.
