@@ -13,7 +13,6 @@ The checkout is not installed as a package. A .pth file with a relative path add
 """
 
 # An old Python must be able to parse this file, to say that it is too old.
-import fcntl
 import importlib.util
 import os
 import shutil
@@ -21,6 +20,11 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
+
+if sys.platform == "win32":
+    sys.exit("yakt: the scripts in tools do not run on Windows: use them in WSL, or install YAKt with pip")
+else:
+    import fcntl
 
 OLDEST = (3, 11)
 ROOT = Path(__file__).resolve().parent.parent

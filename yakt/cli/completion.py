@@ -7,7 +7,8 @@ subcommands with their options, the commands of the line protocol, and the topic
 import argparse
 from collections.abc import Iterator, Sequence
 
-from yakt.cli import SUBCOMMANDS, is_for_server, load_subcommand, subcommand_first
+from yakt import system
+from yakt.cli import ON_WINDOWS, SUBCOMMANDS, is_for_server, load_subcommand, subcommand_first
 from yakt.console.command_words import split_options
 from yakt.console.completion import NAMES_TIMEOUT_S, complete_line
 from yakt.console.connection_options import ConnectionOptions
@@ -130,6 +131,8 @@ def _no_names(_line: str) -> Sequence[Row]:
 
 def _options_of(name: str, words: Sequence[str]) -> Iterator[str]:
     """The options of a subcommand, or what can follow the last one, if that is a choice."""
+    if system.is_windows() and name not in ON_WINDOWS:
+        return
     _, parser = load_subcommand(name, SUBCOMMANDS[name])
     for action in parser._actions:  # there is no public way to list them
         if isinstance(action, argparse._SubParsersAction) and len(words) > 1 and words[1] in action.choices:

@@ -399,6 +399,8 @@ def _parser() -> argparse.ArgumentParser:
 
 def main() -> None:
     """Run the command that the arguments name."""
+    if sys.platform == "win32":
+        raise InstallError("the installer does not run on Windows: use it in WSL, or install YAKt with pip")
     if sys.argv[1:2] == ["pip"]:
         if sys.version_info[:2] < OLDEST:
             raise InstallError(f"{sys.executable} is older than Python 3.11: run this with a newer one")

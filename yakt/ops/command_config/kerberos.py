@@ -60,7 +60,7 @@ def kerberos_login(properties: Mapping[str, str], options: Mapping[str, str]) ->
 
 def _check_readable(path: str, what: str) -> None:
     try:
-        os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
+        os.close(os.open(path, os.O_RDONLY | getattr(os, "O_NONBLOCK", 0)))  # Windows lacks that flag.
     except OSError as exc:
         raise ValueError(f"{what} {printable(shown_path(path))} cannot be read: {exc.strerror}") from None
 
