@@ -16,7 +16,6 @@ from tests.lab.broker.benchmark import children_of
 from tests.support.polling import HANGS_S, eventually
 from tests.testing.child_pytest import run_pytest
 from yakt.testing import KafkaCluster, KafkaClusterError
-from yakt.testing.process_identity import ProcessIdentity
 
 pytestmark = [
     pytest.mark.processes,
@@ -27,6 +26,13 @@ pytestmark = [
 
 def status_of(pid, name):
     return re.search(rf"{name}:\s+(\S+)", Path(f"/proc/{pid}/status").read_text())[1]
+
+
+def is_running(pid):
+    try:
+        return status_of(pid, "State") not in "ZX"
+    except OSError:
+        return False
 
 
 def node_of(cluster):
@@ -89,12 +95,32 @@ def test_a_cluster_has_the_variables_and_the_working_directory_of_its_test(serve
 
 def test_a_cluster_survives_the_server_and_the_next_one_gets_a_new_server(server):
     with KafkaCluster(1) as first:
-        processes = [ProcessIdentity.of(pid) for pid in (brokers_of(first), node_of(first))]
+        brokers = brokers_of(first)
+        node = node_of(first)
         os.kill(server, signal.SIGKILL)
         with KafkaCluster(1) as second:
             assert server_of(second) not in (server, os.getpid())
         first.create_topic("orders")
-    assert not any(process.is_alive() for process in processes)
+    assert not is_running(node)
+    eventually(lambda: not is_running(brokers))  # A process closes its sockets just before it becomes a zombie.
+
+
+def test_a_cluster_does_not_keep_the_descriptors_of_an_earlier_one(server):
+    with KafkaCluster(1) as first, KafkaCluster(1) as second:
+        [earlier_log, own_log] = [os.readlink(f"/proc/{brokers_of(cluster)}/fd/2") for cluster in (first, second)]
+        files = eventually(
+            lambda: list(map(os.readlink, Path(f"/proc/{brokers_of(second)}/fd").iterdir())), ignoring=OSError
+        )
+    assert own_log in files
+    assert earlier_log not in files
+
+
+def test_a_cluster_that_hangs_is_killed(server, monkeypatch):
+    monkeypatch.setattr("yakt.testing.launch.END_S", 0.05)
+    with KafkaCluster(1) as cluster:
+        processes = [brokers_of(cluster), node_of(cluster)]
+        os.kill(processes[0], signal.SIGSTOP)
+    eventually(lambda: not any(map(is_running, processes)))
 
 
 @pytest.mark.before_release
@@ -127,6 +153,41 @@ def test_a_failed_import_is_reported_and_leaves_no_process(server, tmp_path, mon
     with pytest.raises(KafkaClusterError, match="a broken Trio"):
         KafkaCluster(1).open()
     assert children_of(os.getpid()) == before
+
+
+FAILING = """
+import os, signal
+
+def fork(fork=os.fork):
+    exec(os.environ["BEFORE_FORK"])
+    return fork()
+
+os.fork = fork
+"""
+
+
+def test_a_fork_that_fails_says_why(tmp_path, monkeypatch):
+    (tmp_path / "sitecustomize.py").write_text(FAILING)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setenv("BEFORE_FORK", "pass")
+    KafkaCluster(1).open().close()
+    for failure, reason in [
+        ("signal.raise_signal(9)", r"ended by signal 9 \(Killed\)"),
+        ("os._exit(7)", "exited with status 7"),
+        ("1 / 0", "ZeroDivisionError"),
+    ]:
+        monkeypatch.setenv("BEFORE_FORK", failure)  # The server keeps its first value.
+        with pytest.raises(KafkaClusterError, match=reason):
+            KafkaCluster(1).open()
+
+
+@pytest.mark.before_release
+def test_a_server_that_cannot_fork_says_why_and_the_cluster_opens(tmp_path, monkeypatch):
+    (tmp_path / "sitecustomize.py").write_text(FAILING)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setenv("BEFORE_FORK", "if 'fork_server' in os.sys.argv[0]: raise OSError('no memory')")
+    with KafkaCluster(1) as cluster:
+        assert re.search("could not be forked.*no memory", cluster.logs(100))
 
 
 DRAWING = """
@@ -213,12 +274,12 @@ def test_a_fork_of_the_tests_opens_clusters_and_leaves_those_of_its_parent_alone
 
 
 INTERRUPTED = """
-import os, signal, sys
+import ctypes, os, signal, sys
 
 def test_waits(kafka_cluster):
     signal.signal(signal.SIGINT, signal.default_int_handler)
     kafka_cluster.pause(1)
-    if (pid := os.fork()) == 0:  # This process keeps all sockets of the tests open.
+    if (pid := {fork}()) == 0:  # This process inherits all sockets of the tests, and outlives them.
         os.read(0, 1)
         os._exit(0)
     print(pid, file=sys.stderr, flush=True)
@@ -226,9 +287,16 @@ def test_waits(kafka_cluster):
 """
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=["Ctrl-C", "SIGKILL"])
-def test_no_process_outlives_pytest(tmp_path, number):
-    (tmp_path / "test_it.py").write_text(INTERRUPTED)
+@pytest.mark.parametrize(
+    ("number", "fork"),
+    [
+        pytest.param(signal.SIGINT, "os.fork", id="Ctrl-C"),
+        pytest.param(signal.SIGKILL, "os.fork", id="SIGKILL"),
+        pytest.param(signal.SIGKILL, "ctypes.PyDLL(None).fork", id="fork in C", marks=pytest.mark.before_release),
+    ],
+)
+def test_no_process_outlives_pytest(tmp_path, number, fork):
+    (tmp_path / "test_it.py").write_text(INTERRUPTED.format(fork=fork))
     with subprocess.Popen(
         [sys.executable, "-m", "pytest", "-s", "-Wignore", "-p", "yakt.testing.fixtures"],
         cwd=tmp_path,
@@ -237,17 +305,14 @@ def test_no_process_outlives_pytest(tmp_path, number):
         stderr=subprocess.PIPE,
     ) as tests:
         own_fork = int(tests.stderr.readline())
-        started = [ProcessIdentity.of(pid) for pid in children_of(tests.pid) if pid != own_fork]
-        assert [process.is_alive() for process in started] == [True] * 3
+        started = [pid for pid in children_of(tests.pid) if pid != own_fork]
+        assert list(map(is_running, started)) == [True] * 3
         tests.send_signal(number)
         if number == signal.SIGINT:
             tests.wait(HANGS_S)
-            assert not any(process.is_alive() for process in started)
-        eventually(lambda: not any(process.is_alive() for process in started))
+            assert not any(map(is_running, started))
+        if fork != "os.fork":  # Otherwise, the cluster must end even while pytest is a zombie.
+            tests.wait(HANGS_S)
+        eventually(lambda: not any(map(is_running, started)))
+        assert is_running(own_fork)
     assert list(tmp_path.glob("yakt*")) == []
-
-
-def test_a_later_process_with_the_same_id_is_another_process():
-    own = ProcessIdentity.of(os.getpid())
-    assert own.is_alive()
-    assert not ProcessIdentity(own.pid, own.start_time - 1).is_alive()

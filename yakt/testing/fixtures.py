@@ -60,7 +60,13 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
 
 def _cluster(request: pytest.FixtureRequest, options: Mapping[str, Any]) -> "KafkaCluster":
     """Build a cluster from the markers. The closest marker wins for each argument and for each key of `config`."""
-    from yakt.testing.cluster import KafkaCluster
+    from yakt.errors import ConfigError
+    from yakt.testing.cluster import KafkaCluster, check_system
+
+    try:
+        check_system()
+    except ConfigError as exc:
+        raise pytest.fail.Exception(str(exc), pytrace=False) from None
 
     arguments = dict(options)
     for marker in reversed(list(request.node.iter_markers(MARKER))):

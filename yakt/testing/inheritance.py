@@ -2,12 +2,14 @@
 
 A fork is given its test's variables and working directory. It has everything else from the fork server, so a server
 may only be used by tests whose `fixed_inheritance` equals the one with which that server started.
+
+Files are read through the module `posix`, because a test may have mocked `open`, `os` or `pathlib`.
 """
 
 import os
+import posix
 import sys
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 
 _START_VARIABLES = (
     *("PYTHON", "HOME", "LANG", "LC_", "TZ"),
@@ -16,7 +18,8 @@ _START_VARIABLES = (
 )
 """The prefixes of variables that Python, its libraries or coverage tools read only when a process starts."""
 _STATUS_LINES = (b"Umask", b"Uid", b"Gid", b"Groups", b"SigBlk", b"SigIgn", b"Cap", b"NoNew", b"Seccomp", b"Cpus_")
-_THREAD = Path("/proc/thread-self")
+_THREAD = "/proc/thread-self"
+_READ_SIZE = 65_536
 
 
 def cluster_variables() -> dict[str, str]:
@@ -30,25 +33,39 @@ def fixed_inheritance(command: Sequence[str], variables: Mapping[str, str]) -> o
     Returns None where that is unknown, and on systems other than Linux, whose libraries may not survive a fork.
     """
     is_linux = sys.platform == "linux"
+    if not is_linux:
+        return None
     try:
-        if not is_linux or os.readlink("/proc/self") != str(os.getpid()):
-            return None
-        status = (_THREAD / "status").read_bytes()
+        status = _read("status")
         if b"Umask:" not in status:
             return None
         return (
             command,
             {name: value for name, value in variables.items() if name.startswith(_START_VARIABLES)},
-            [os.path.abspath(path) for path in _import_paths(variables)],
+            _base_of_import_paths(variables),
             [line for line in status.splitlines() if line.startswith(_STATUS_LINES)],
-            [path.read_bytes() for path in (_THREAD / "limits", _THREAD / "cgroup") if path.exists()],
-            {os.readlink(namespace) for namespace in (_THREAD / "ns").iterdir()},
-            os.getpriority(os.PRIO_PROCESS, 0),
+            [_read(name) for name in ("limits", "cgroup") if posix.access(f"{_THREAD}/{name}", posix.F_OK)],
+            {posix.readlink(f"{_THREAD}/ns/{name}") for name in posix.listdir(f"{_THREAD}/ns")},
+            posix.getpriority(posix.PRIO_PROCESS, 0),
         )
     except OSError:
         return None
 
 
-def _import_paths(variables: Mapping[str, str]) -> list[str]:
-    paths = variables.get("PYTHONPATH")
-    return paths.split(os.pathsep) if paths else []
+def _base_of_import_paths(variables: Mapping[str, str]) -> str | None:
+    """The working directory, if PYTHONPATH has a relative path."""
+    paths = str(variables.get("PYTHONPATH", ""))
+    if paths and not all(path.startswith("/") for path in paths.split(":")):
+        return posix.getcwd()
+    return None
+
+
+def _read(name: str) -> bytes:
+    descriptor = posix.open(f"{_THREAD}/{name}", posix.O_RDONLY)
+    try:
+        content = b""
+        while piece := posix.read(descriptor, _READ_SIZE):
+            content += piece
+        return content
+    finally:
+        posix.close(descriptor)

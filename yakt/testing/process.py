@@ -43,7 +43,7 @@ from yakt.server.settings import IS_ALONE
 from yakt.terminal import open_ending_signals
 
 PARENT_S = 0.2
-"""How often to check that the parent is alive. A pipe would not work, because the parent's forks keep it open."""
+"""How often to check that the parent is alive."""
 REQUEST_SIZE_MAX = 65_536
 USERS_S = 60.0
 

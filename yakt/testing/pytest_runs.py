@@ -1,19 +1,19 @@
 """The runs of pytest in this process, each of which may keep a fork server. Imports little, as every run loads it."""
 
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from os import getpid  # This name is bound when the plugin loads, before a test can mock it.
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from yakt.testing.launch import ForkServer
+    from yakt.testing.fork_client import ForkServer
 
 
 class PytestRun:
     """Has no lock, because gevent may patch `threading` later, and a real lock would then block all greenlets."""
 
     def __init__(self) -> None:
-        self.pid = os.getpid()
+        self.pid = getpid()
         self.servers: list[ForkServer] = []
 
     def keep(self, server: "ForkServer") -> None:
@@ -41,10 +41,10 @@ def open_run() -> Iterator[None]:
         yield
     finally:
         _runs.remove(run)
-        if run.pid == os.getpid():
+        if run.pid == getpid():
             run.end_servers()
 
 
 def current_run() -> PytestRun | None:
     """The outermost run. A fork of pytest's process has none, since nothing would end its server."""
-    return next((run for run in _runs if run.pid == os.getpid()), None)
+    return next((run for run in _runs if run.pid == getpid()), None)
