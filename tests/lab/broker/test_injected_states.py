@@ -59,7 +59,7 @@ def producer(cluster, wire, name):
     ("error", "state"),
     [
         (E.UNKNOWN_MEMBER_ID, "Empty"),
-        (E.ILLEGAL_GENERATION, "Empty"),
+        (E.ILLEGAL_GENERATION, "PreparingRebalance"),
         (E.REBALANCE_IN_PROGRESS, "PreparingRebalance"),
         (E.NOT_COORDINATOR, "Stable"),
     ],
@@ -99,6 +99,29 @@ def test_a_consumer_reads_again_without_waiting_for_its_old_session(cluster, wir
         with pytest.raises(confluent_kafka.KafkaException, match="UNKNOWN_MEMBER_ID"):
             consumer.commit(message, asynchronous=False)
         assert consumer.poll(WAIT_S).value() == b"a"
+
+
+def test_after_an_illegal_generation_a_repeated_commit_fails_and_the_record_comes_again(cluster, wire, name):
+    wire.produce(name, encoded(b"a"))
+    settings = {"group.id": name, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    times = {"session.timeout.ms": 300_000, "heartbeat.interval.ms": 100}
+    with closing(confluent_kafka.Consumer(cluster.client_config() | settings | times)) as consumer:
+        consumer.subscribe([name], on_revoke=lambda *_: None)  # The consumer joins again only in `poll`.
+        message = consumer.poll(WAIT_S)
+        cluster.fail(api="OffsetCommit", error="ILLEGAL_GENERATION", group=name)
+        for _ in range(2):
+            with pytest.raises(confluent_kafka.KafkaException, match="ILLEGAL_GENERATION"):
+                consumer.commit(message, asynchronous=False)
+        assert consumer.poll(WAIT_S).value() == b"a"
+
+
+def test_an_illegal_generation_lasts_until_the_member_has_joined_again(cluster, wire, name, member):
+    cluster.fail(api="OffsetCommit", error="ILLEGAL_GENERATION", group=name)
+    for generation in (1, 1, -1):
+        assert wire.commit(name, name, 1, member, generation) == E.ILLEGAL_GENERATION
+    assert wire.ask(apis.JOIN_GROUP, join_request(name, member)).generation_id == 2
+    assert wire.ask(apis.SYNC_GROUP, sync_request(name, member, 2, member)).error_code == 0
+    assert wire.commit(name, name, 1, member, 2) == 0
 
 
 @pytest.mark.parametrize("error", [E.UNKNOWN_MEMBER_ID, E.FENCED_MEMBER_EPOCH, E.FENCED_INSTANCE_ID])

@@ -76,6 +76,8 @@ class Member:
     assignment: bytes = b""
     has_synced: bool = False
     """Whether the member has sent a SyncGroup request in the current generation."""
+    ended_generation: int | None = None
+    """The generation that an injected error has ended for this member alone."""
     joining: Callable[[wire.JoinGroupResponse], None] | None = None
     syncing: Callable[[wire.SyncGroupResponse], None] | None = None
 
@@ -339,7 +341,7 @@ class Group:
 
     def _current_member(self, member_id: str, instance_id: str | None, generation: int) -> Member:
         member = self._member(member_id, instance_id)
-        if generation != self.generation:
+        if generation != self.generation or generation == member.ended_generation:
             raise RequestError(ErrorCode.ILLEGAL_GENERATION)
         return member
 
@@ -395,6 +397,11 @@ class Group:
             for member in self.members.values():
                 member.refuse(now, ErrorCode.REBALANCE_IN_PROGRESS)
             self._begin_phase(now, GroupState.PREPARING)
+
+    def end_generation_for(self, now: float, member_id: str) -> None:
+        """Refuse the current generation from this member, and rebalance. The others can still commit meanwhile."""
+        self.members[member_id].ended_generation = self.generation
+        self.rebalance(now)
 
     def _complete_join_if_ready(self, now: float) -> None:
         must_wait = bool(self._pending) or any(member.joining is None for member in self.members.values())
