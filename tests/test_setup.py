@@ -6,9 +6,11 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
 from tests.install.packages import BROKEN, write_wheel
 
@@ -142,6 +144,30 @@ def test_an_old_python_is_refused_in_one_line(clone: Path, tmp_path: Path) -> No
         f"yakt: Python 3.11 or newer is needed, {sys.executable} is 3.9.0: "
         "install one, or name it, PYTHON=/path/to/python3.11\n"
     )
+
+
+@pytest.mark.parametrize("script", ["yakt", "yakt-shell", "test", "pip"])
+def test_a_script_finds_its_checkout_through_links_without_gnu_programs(clone, tmp_path, script):
+    programs = tmp_path / "programs"
+    programs.mkdir()
+    (programs / "dirname").symlink_to(shutil.which("dirname"))
+    (programs / "readlink").write_text(f'#!/bin/sh\n[ "$1" = -- ] && exec {shutil.which("readlink")} "$@"\n')
+    (programs / "readlink").chmod(0o755)
+    (tmp_path / "linked tools").symlink_to(clone / "tools")
+    (programs / "relative").symlink_to(f"../linked tools/{script}")
+    (programs / "absolute").symlink_to(programs / "relative")
+
+    settings = {"PATH": str(programs), "PYTHON": "echo", "CDPATH": str(tmp_path)}
+    for link in ("programs/relative", "programs/absolute"):
+        assert run(link, cwd=tmp_path, **settings).stdout.startswith(f"{clone}/tools/_setup.py ")
+
+
+@pytest.mark.parametrize("system", ["linux", "darwin"])
+def test_atheris_is_installed_only_on_linux(system):
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    [atheris] = [Requirement(line) for line in project["optional-dependencies"]["test"] if line.startswith("atheris")]
+    machine = {"sys_platform": system, "platform_machine": "x86_64", "python_version": "3.11"}
+    assert atheris.marker.evaluate(machine) == (system == "linux")
 
 
 def test_a_python_without_venv_says_what_to_install(clone: Path) -> None:

@@ -145,7 +145,8 @@ def show_progress(line):
 def install(purpose, installer):
     wanted = requirements(purpose)
     say(f"installing {len(wanted)} packages and their dependencies into {VENV} (only once, about a minute)")
-    command = [str(PYTHON), "-P", "-m", "pip", "install", "--no-input", *wanted]
+    # If a tested version has no wheel and cannot be compiled, as on some Macs, an older wheel takes its place.
+    command = [str(PYTHON), "-P", "-m", "pip", "install", "--no-input", "--prefer-binary", *wanted]
     try:
         warnings = installer.run_pinned(command, installer.tested_pins(ROOT), show_progress)
     except installer.InstallError as exc:

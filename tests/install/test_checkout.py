@@ -88,6 +88,13 @@ def offer_only_source_that_fails(index):
     index.list_files("direct")
 
 
+@pytest.mark.before_release
+def test_an_older_wheel_replaces_a_pin_that_cannot_be_compiled(clone, index):
+    index.publish("direct", "0.9", "indirect")
+    offer_only_source_that_fails(index)
+    assert run(clone)[0] == "0.9 1.0"
+
+
 _RARER = (block_download, build_for_other_python, require_other_python, offer_only_source_that_fails)
 
 
