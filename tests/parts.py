@@ -27,6 +27,7 @@ PARTS = {
     ),
     "aging": ("tests/soak/aging/",),
     "installs": ("tests/docs/", "tests/install/", "tests/tools/", "tests/test_setup.py", "tests/test_versions.py"),
+    "macos": ("tests/systems/test_macos.py",),
     "clients": (
         "tests/lab/broker/",
         "tests/lab/dev/",

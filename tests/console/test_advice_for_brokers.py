@@ -7,6 +7,7 @@ from functools import partialmethod
 
 import pytest
 
+from tests.support.loopback import refusing_address
 from yakt import cli
 from yakt.console.connection_options import ConnectionOptions
 from yakt.testing import KafkaCluster
@@ -19,9 +20,8 @@ FOR_NODES = ["health", "status", "explain write", "topic list --at 1", "acl list
 @pytest.fixture
 def closed_port(monkeypatch):
     """An address that refuses connections, and stands in for the default servers."""
-    with socket.socket() as bound:
-        bound.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{bound.getsockname()[1]}"
+    with refusing_address() as closed:
+        address = str(closed)
         monkeypatch.setattr("yakt.client.servers.DEFAULT_SERVERS", address)
         monkeypatch.delenv("YAKT_SERVER", raising=False)
         yield address

@@ -3,6 +3,7 @@
 import itertools
 import json
 import socket
+import sys
 import time
 from collections.abc import Iterator
 from datetime import datetime
@@ -445,9 +446,10 @@ def test_each_node_answers_monitors(nodes: Nodes) -> None:
         "yakt_ready 1.0", 'yakt_brokers{state="unfenced"}', "yakt_topics", "yakt_partitions ",
         "yakt_partitions_leaderless", "yakt_partitions_under_replicated", 'yakt_connections{listener="http"}',
         "yakt_requests_total{", 'yakt_connections{listener="line"}', 'yakt_connections{listener="kafka"}',
- "process_resident_memory_bytes", "python_info",
+        "python_info",
     ):  # fmt: skip
         assert name in text, name
+    assert ("process_resident_memory_bytes" in text) == (sys.platform == "linux"), "that metric comes from /proc"
     docs = leader.get("/docs")
     assert "openapi.json" in docs.body
 

@@ -1,6 +1,7 @@
 """Invalid requests, timeouts and limits. A client that exceeds them must not affect others."""
 
 import contextlib
+import select
 import ssl
 
 import msgspec
@@ -127,6 +128,7 @@ async def test_a_broker_registers_although_python_cannot_decode_its_certificate(
     assert response.error_code == 0
 
 
+@pytest.mark.skipif(not hasattr(select, "POLLRDHUP"), reason="only Linux has POLLRDHUP")
 async def test_no_connection_is_set_up_for_a_client_that_has_disconnected(server, autojump_clock, monkeypatch):
     served = []
     monkeypatch.setattr(listener, "DirectStream", served.append)

@@ -12,6 +12,7 @@ import trio.testing
 from tests.logs import capture_logs
 from tests.peer.network import Network
 from tests.peer.nodes import ANSWER, ASK, Node, identity
+from tests.support.loopback import refusing_address
 from yakt.errors import StorageError
 from yakt.ids import Epoch, NodeId, Offset, Uuid
 from yakt.peer import addresses, codec, dialling
@@ -558,11 +559,9 @@ async def test_a_node_that_only_others_name_is_forgotten_when_it_is_gone(
 
 
 async def test_a_refused_tcp_connection_is_logged_in_one_line_with_its_address() -> None:
-    nobody = trio.socket.socket()  # it has the port and does not listen
-    await nobody.bind(("127.0.0.1", 0))
-    port = nobody.getsockname()[1]
-    node = Node(identity(1), {2: dial_tcp("127.0.0.1", port)})
-    with nobody, captured_lines() as lines, trio.fail_after(60):
+    with refusing_address() as nobody, captured_lines() as lines, trio.fail_after(60):
+        port = nobody.port
+        node = Node(identity(1), {2: dial_tcp("127.0.0.1", port)})
         async with trio.open_nursery() as nursery:
             nursery.start_soon(node.links.run, [Network().listen(1)])
             while not lines:

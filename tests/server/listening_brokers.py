@@ -2,6 +2,7 @@
 
 import os
 import socket
+import sys
 from contextlib import suppress
 
 import trio
@@ -19,11 +20,14 @@ CLIENT = ClientSettings(sendable=tuple(apis.APIS.values()), silence_s=60)
 
 
 class Port:
-    """A port that accepts or refuses connections. It stays bound meanwhile, so that no other test can get it."""
+    """A port that accepts or refuses connections. On Linux it stays bound, so that no other test can get it."""
 
     def __init__(self, stack, host="127.0.0.1"):
         self._stack, self.host, self.number = stack, host, 0
-        self.number = self._bind().getsockname()[1]
+        reservation = self._bind()
+        self.number = reservation.getsockname()[1]
+        if sys.platform != "linux":  # On macOS, a bound port does not refuse connections.
+            reservation.close()
         self.listen()
 
     def _bind(self):

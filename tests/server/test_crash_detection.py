@@ -33,12 +33,12 @@ from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.net.address import Address
 from yakt.server.crash_detection import CrashDetection, ip_address_of, probe_port
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only on Linux does a bound port refuse connections")
+needs_linux = pytest.mark.skipif(sys.platform != "linux", reason="only on Linux does a bound port refuse connections")
 WORKS, DOES_NOT_WORK = "Crash detection works for it, at ports", "Crash detection does not work for it now"
 
 
 def with_nodes(test):
-    return pytest.mark.slow(pytest.mark.processes(test))
+    return needs_linux(pytest.mark.slow(pytest.mark.processes(test)))
 
 
 class Scene:

@@ -2,6 +2,7 @@
 
 import errno
 import socket
+import sys
 from collections.abc import Sequence
 from typing import Any
 
@@ -90,11 +91,14 @@ async def bound(host: str) -> tuple[list[tuple[str, int]], list[str]]:
 
 @pytest.mark.usefixtures("autojump_clock")
 async def test_a_node_waits_for_a_name_that_is_not_in_dns_yet_or_still_has_its_old_address() -> None:
-    trio.socket.set_custom_hostname_resolver(Names([], [], ["192.0.2.1"], ["192.0.2.1", "127.0.1.1", "127.0.1.2"]))
+    own = ["127.0.1.1", "127.0.1.2"] if sys.platform == "linux" else ["127.0.0.1"]
+    trio.socket.set_custom_hostname_resolver(Names([], [], ["192.0.2.1"], ["192.0.2.1", *own]))
     places, [waiting, loopback] = await bound("n0.invalid")
-    assert [host for host, _ in places] == ["127.0.1.1", "127.0.1.2"]
+    assert [host for host, _ in places] == own
     assert waiting == "waiting up to 300 s for n0.invalid to resolve to this machine"
-    assert loopback.startswith("no other machine can reach n0.invalid:0: here, n0.invalid resolves to 127.0.1.1 and")
+    assert loopback.startswith(
+        f"no other machine can reach n0.invalid:0: here, n0.invalid resolves to {' and '.join(own)}"
+    )
 
 
 @pytest.mark.usefixtures("autojump_clock")

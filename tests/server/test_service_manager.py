@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,13 @@ from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.server import service_manager
 
 HANGS_S = 90
+
+
+@pytest.fixture
+def socket_path():
+    """On macOS, a path in `tmp_path` is too long for a socket."""
+    with tempfile.TemporaryDirectory() as directory:
+        yield f"{directory}/notify"
 
 
 def open_socket(address: str) -> socket.socket:
@@ -60,9 +68,9 @@ def test_a_node_reports_that_it_serves_and_that_it_stops(tmp_path: Path, kind: s
 
 
 async def test_status_says_who_leads(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
+    socket_path: str, monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
 ) -> None:
-    address, stop = str(tmp_path / "notify"), trio.Event()
+    address, stop = socket_path, trio.Event()
     monkeypatch.setenv("NOTIFY_SOCKET", address)
     async with running_quorum(1, 2, 3) as nodes, trio.open_nursery() as nursery:
         follower = nodes.node(2).driver

@@ -14,7 +14,7 @@ from yakt.storage.damage import DISK_ERRNOS
 from yakt.storage.disk import FailStopDisk, Space
 from yakt.storage.files import OsFiles
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="other systems use other calls")
+needs_linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has fdatasync, O_DIRECT and /proc")
 
 
 @contextmanager
@@ -48,6 +48,7 @@ def handle(files):
     files.close(opened)
 
 
+@needs_linux
 def test_a_new_file_is_synced_before_its_rename_and_its_own_directory_afterwards(files, tmp_path):
     with recorded_syncs(tmp_path) as syncs:
         FailStopDisk(files).replace("log/file", b"new")
@@ -55,12 +56,14 @@ def test_a_new_file_is_synced_before_its_rename_and_its_own_directory_afterwards
     assert syncs == [("fdatasync", "log/file.tmp", b"new"), ("fsync", "log", ["file"]), ("fsync", ".", ["log"])]
 
 
+@needs_linux
 def test_the_parent_of_each_new_directory_is_synced(tmp_path):
     with recorded_syncs(tmp_path) as syncs:
         OsFiles(tmp_path / "a" / "b").make_directory("c")
     assert syncs == [("fsync", ".", ["a"]), ("fsync", "a", ["b"]), ("fsync", "a/b", ["c"])]
 
 
+@needs_linux
 def test_the_size_of_a_truncated_file_is_synced(files, handle, tmp_path):
     with recorded_syncs(tmp_path) as syncs:
         files.truncate(handle, 2)
@@ -102,6 +105,7 @@ def test_the_free_space_leaves_out_what_is_reserved_for_root(files, monkeypatch)
 
 
 @pytest.mark.parametrize("number", DISK_ERRNOS)
+@needs_linux
 def test_the_error_of_a_direct_read_is_not_hidden_by_a_read_from_the_page_cache(files, monkeypatch, number):
     def fail(_handle, buffers, _position):
         assert (flags, len(buffers[0]) % 4096) == ([os.O_DIRECT], 0)
@@ -116,6 +120,7 @@ def test_the_error_of_a_direct_read_is_not_hidden_by_a_read_from_the_page_cache(
 
 
 @pytest.mark.parametrize("number", [errno.EINVAL, errno.EOPNOTSUPP])
+@needs_linux
 def test_without_direct_reads_the_cached_pages_are_dropped(files, monkeypatch, number):
     def fail(*_):
         raise OSError(number, "injected")

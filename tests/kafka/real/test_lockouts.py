@@ -1,6 +1,5 @@
 """A running broker is not fenced by a leader that it cannot reach, or because its password changes."""
 
-import socket
 import time
 
 import attrs
@@ -9,17 +8,16 @@ import pytest
 from tests.kafka.lab.cluster import SESSION_MS, running_cluster
 from tests.kafka.lab.releases import OLDEST_AND_NEWEST
 from tests.kafka.real.secure_cluster import PASSWORDS, User, for_known_users, secure_broker
+from tests.support.loopback import refusing_address
 from tests.support.polling import eventually
-from yakt.net.address import Address
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 
 @pytest.fixture
 def closed_port():
-    with socket.socket() as unused:
-        unused.bind(("127.0.0.1", 0))
-        yield Address(*unused.getsockname())
+    with refusing_address() as unused:
+        yield unused
 
 
 @pytest.mark.parametrize("version", OLDEST_AND_NEWEST)

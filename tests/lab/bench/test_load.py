@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
+from tests.support.loopback import refusing_address
 from yakt.lab.bench import cluster_benchmark, command
 from yakt.lab.bench.cluster_benchmark import choose_targets
 from yakt.lab.bench.connections import BenchError
@@ -48,14 +49,6 @@ def server(reply: bytes, *, hang_up_after: int | None = None) -> Iterator[tuple[
     finally:
         listening.shutdown(socket.SHUT_RDWR)
         listening.close()
-
-
-@contextmanager
-def unbound() -> Iterator[Address]:
-    """An address where nobody listens, and nobody will."""
-    with socket.socket() as taken:
-        taken.bind(("127.0.0.1", 0))
-        yield Address(*taken.getsockname())
 
 
 class Clock:
@@ -139,7 +132,7 @@ def test_connections_are_spread_over_all_servers(monkeypatch: pytest.MonkeyPatch
 
 
 def test_a_server_that_is_not_there_is_an_error() -> None:
-    with unbound() as address, pytest.raises(ConnectionRefusedError):
+    with refusing_address() as address, pytest.raises(ConnectionRefusedError):
         load(address, "2")
 
 
@@ -157,7 +150,7 @@ def test_what_was_measured_is_printed_though_a_later_run_fails(
 ) -> None:
     parser = argparse.ArgumentParser()
     command.add_arguments(parser)
-    with server(b"OK role=leader\n") as (good, _), unbound() as bad:
+    with server(b"OK role=leader\n") as (good, _), refusing_address() as bad:
         words = f"--server {good} --only writes --clients 1,2 --seconds 0.1 --json".split()
         targets = iter([[good], [bad]])
         monkeypatch.setattr(cluster_benchmark, "choose_targets", lambda *_: next(targets))

@@ -11,6 +11,7 @@ import pytest
 
 from tests.lab.broker.records import encoded
 from tests.lab.broker.wire import WAIT_S, Wire
+from tests.support.loopback import needs_ipv6
 from yakt.kafka.apis import CREATE_TOPICS
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages.topics import CreatableTopic, CreateTopicsRequest
@@ -20,17 +21,6 @@ from yakt.lab.broker.messages.descriptions import MetadataRequest
 from yakt.lab.broker.options import BrokerListener
 from yakt.net.address import Address
 from yakt.testing import KafkaCluster
-
-
-def has_ipv6():
-    try:
-        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
-    except OSError:
-        return False
-    return True
-
-
-needs_ipv6 = pytest.mark.skipif(not has_ipv6(), reason="this machine has no ::1")
 
 
 def open_port(nursery, *, is_external=False):

@@ -20,7 +20,8 @@ from yakt.lab.dev import command
 from yakt.lab.dev.forks import open_forks
 from yakt.lab.dev.own_command import yakt_command
 
-pytestmark = [pytest.mark.processes, pytest.mark.skipif(sys.platform != "linux", reason="only Linux forks")]
+pytestmark = pytest.mark.processes
+needs_linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux forks")
 
 PARENT = """
 import atexit, json, os, random, signal, socket, ssl, sys, trio
@@ -54,6 +55,7 @@ assert not os.path.exists(f"/proc/{unused.pid}")
 
 
 @pytest.mark.slow
+@needs_linux
 def test_a_fork_inherits_no_random_state_descriptor_handler_or_output():
     environment = os.environ | {"PYTHONUNBUFFERED": ""}
     printed = subprocess.check_output([sys.executable, "-c", PARENT], text=True, env=environment, timeout=120)
@@ -93,6 +95,7 @@ def state_of(pid: int) -> str:
 
 
 @pytest.mark.slow
+@needs_linux
 def test_forked_nodes_are_killed_restarted_and_paused_and_end_with_their_parent(tmp_path):
     words = yakt_command("dev", "--base-port=0", "--simulated=1", f"--data={tmp_path}")
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as parent:

@@ -1,6 +1,5 @@
 """`yakt snapshot restore --kafka`; tests/kafka/real/test_follow.py starts Kafka on what it writes."""
 
-import socket
 import tempfile
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -13,6 +12,7 @@ import trio
 from tests.ops.backup.snapshots import NAME, SNAPSHOT_ID, small_image, snapshot_bytes
 from tests.ops.follow.scripted_controller import ScriptedController
 from tests.ops.open.files import yakt_open
+from tests.support.loopback import refusing_address
 from yakt import cli
 from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.errors import RefusedError
@@ -161,9 +161,8 @@ async def test_a_controller_is_not_restored_beside_a_quorum_that_works(
     leader = await listening(nursery, ScriptedController([(1, ""), (1, "a")], 2).serve)
     assert await restoring(tmp_path, leader, "--unchecked") == (1, False)
     assert "the quorum works" in capsys.readouterr().err
-    with socket.socket() as stopped:
-        stopped.bind(("127.0.0.1", 0))
-        nobody = f"127.0.0.1:{stopped.getsockname()[1]}"
+    with refusing_address() as stopped:
+        nobody = str(stopped)
         assert await restoring(tmp_path, nobody, "--controllers", f"7@{nobody},8@{leader}") == (1, False)
         capsys.readouterr()
         assert await restoring(tmp_path, nobody) == (0, True)

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 import pytest
 
 from tests.ops.backup.scripted_node import ScriptedNode
+from tests.support.loopback import refusing_address
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, NodeId
 from yakt.ops.backup import running_voters
@@ -28,8 +29,8 @@ def bound() -> Iterator[tuple[socket.socket, str]]:
 
 
 def test_a_closed_port_is_the_only_answer_that_nobody_is_there(capsys: pytest.CaptureFixture[str]) -> None:
-    with bound() as (_, address):
-        check(address)
+    with refusing_address() as address:
+        check(str(address))
     assert capsys.readouterr().err == ""
 
 

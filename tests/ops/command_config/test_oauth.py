@@ -1,7 +1,6 @@
 """Tokens: their renewal, proxies, and token endpoints that fail."""
 
 import os
-import socket
 import time
 from types import SimpleNamespace
 
@@ -9,6 +8,7 @@ import pytest
 import trio
 
 from tests.support.login_servers import SECRET, running_token_server
+from tests.support.loopback import refusing_address
 from tests.support.polling import eventually
 from yakt.kafka.client import ClientSettings, KafkaError, KafkaRefusalError
 from yakt.net.address import Address
@@ -257,9 +257,8 @@ async def test_a_proxy_only_tunnels_tls_unless_the_host_is_exempt(server, https,
     assert "\nAuthorization" not in tunnel
     with pytest.raises(KafkaRefusalError, match="is not trusted"):
         await sent_by(login_at(https))
-    with socket.socket() as down:
-        down.bind(("127.0.0.1", 0))
-        monkeypatch.setenv("https_proxy", f"http://me:hunter2@127.0.0.1:{down.getsockname()[1]}")
+    with refusing_address() as down:
+        monkeypatch.setenv("https_proxy", f"http://me:hunter2@{down}")
         with pytest.raises(KafkaError, match="https_proxy") as raised:
             await sent_by(login_at(https, trust))
     assert "hunter2" not in str(raised.value)

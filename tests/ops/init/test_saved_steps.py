@@ -30,7 +30,8 @@ def test_the_first_output_fits_a_terminal_with_all_its_warnings(options, tmp_pat
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     assert main(["init", "cluster", *options.split()]) == 0
-    rows = "".join(capsys.readouterr()).splitlines()
+    # One command has the directory, whose length depends on the system.
+    rows = "".join(capsys.readouterr()).replace(str(tmp_path), "/directory" * 8).splitlines()
     assert sum(1 + (len(row) - 1) // 80 if row else 1 for row in rows) <= 23  # The next prompt takes a row.
     assert "Warning: With fewer than three brokers" in saved()
 

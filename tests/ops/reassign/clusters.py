@@ -1,10 +1,10 @@
 """How the tests of this package name a cluster."""
 
 import argparse
-import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from tests.support.loopback import refusing_address
 from yakt.ops.brokers.cluster_arguments import add_cluster_arguments
 from yakt.testing import KafkaCluster
 
@@ -23,6 +23,5 @@ def node_of(cluster: KafkaCluster) -> str:
 @contextmanager
 def closed_port() -> Iterator[str]:
     """An address at which nothing listens."""
-    with socket.socket() as held:
-        held.bind(("127.0.0.1", 0))
-        yield f"127.0.0.1:{held.getsockname()[1]}"
+    with refusing_address() as held:
+        yield str(held)

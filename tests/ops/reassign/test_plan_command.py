@@ -2,11 +2,11 @@
 
 import json
 import re
-import socket
 import sys
 
 import pytest
 
+from tests.support.loopback import refusing_address
 from tests.support.releases import SOURCES
 from yakt import cli
 from yakt.ops.reassign import plan_command
@@ -149,7 +149,6 @@ def test_the_source_is_never_overwritten(capsys):
 
 @pytest.mark.parametrize("option", ["--bootstrap-server", pytest.param("--server", marks=pytest.mark.slow)])
 def test_a_cluster_that_is_not_reached_has_its_own_exit_status(tmp_path, option):
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        assert plan("p.json", "--balance", option, f"127.0.0.1:{closed.getsockname()[1]}") == 3
+    with refusing_address() as closed:
+        assert plan("p.json", "--balance", option, str(closed)) == 3
     assert not (tmp_path / "p.json").exists()

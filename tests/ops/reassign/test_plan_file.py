@@ -4,7 +4,6 @@ import errno
 import fcntl
 import json
 import os
-import sys
 from contextlib import closing
 
 import pytest
@@ -166,7 +165,6 @@ def test_what_is_not_a_file_is_refused(path):
             LockedPlan(other)
 
 
-@pytest.mark.skipif(sys.platform == "darwin", reason="macOS syncs with fcntl")
 def test_every_write_syncs_the_whole_text_and_the_directory_that_really_holds_it(tmp_path, monkeypatch):
     link, synced = link_elsewhere(tmp_path), record_syncs(monkeypatch)
     create(link, PLAN, overwrite=False)

@@ -2,7 +2,6 @@
 
 import errno
 import os
-import sys
 
 import pytest
 
@@ -66,7 +65,6 @@ def test_a_full_disk_leaves_the_recorded_states(tmp_path, monkeypatch):
     assert ([*tmp_path.iterdir()], path.read_bytes()) == ([path], STORED)
 
 
-@pytest.mark.skipif(sys.platform == "darwin", reason="macOS syncs with fcntl")
 def test_each_line_and_the_directory_that_really_holds_the_file_are_synced(tmp_path, monkeypatch):
     synced = record_syncs(monkeypatch)
     with open_roll_file(link_elsewhere(tmp_path)) as file:
