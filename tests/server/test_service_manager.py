@@ -14,6 +14,7 @@ import trio
 import trio.testing
 
 from tests.kafka.harness import running_quorum
+from tests.support.aged import write_aged
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.server import service_manager
 
@@ -116,3 +117,41 @@ async def test_nothing_is_sent_without_a_service_manager(monkeypatch: pytest.Mon
             ("@manager", "READY=1"),
             ("@manager", "STOPPING=1"),
         ]
+
+
+_SLOW_START = """
+import sys
+from yakt.storage import progress, recovery
+progress.FIRST_S = progress.EVERY_S = 0
+take = recovery._Scan.take
+recovery._Scan.take = lambda *arguments: (print(flush=True), sys.stdin.readline(), take(*arguments))
+import runpy
+runpy.run_module("yakt", run_name="__main__")
+"""
+"""A node that announces each batch of its log, and then waits for a line before it checks the batch."""
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_start_extends_its_timeout_only_when_it_makes_progress(tmp_path: Path) -> None:
+    address, file = str(tmp_path / "n"), tmp_path / "node1.toml"
+    [config] = dev_configs(tmp_path, nodes=1, base_port=0)
+    write_aged([config], 0.01, partitions=1)
+    file.write_text(format_config(config))
+    command = [sys.executable, "-c", _SLOW_START, "serve", file]
+    environment = {**os.environ, "NOTIFY_SOCKET": address}
+    with (
+        open_socket(address) as manager,
+        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, env=environment) as node,
+    ):
+        try:
+            manager.setblocking(False)
+            node.stdout.readline()
+            for _ in range(3):
+                with pytest.raises(BlockingIOError):
+                    manager.recv(4096)
+                node.stdin.write(b"\n")
+                node.stdout.readline()
+                assert manager.recv(4096).startswith(b"EXTEND_TIMEOUT_USEC=600000000\nSTATUS=checking the log: ")
+        finally:
+            node.kill()

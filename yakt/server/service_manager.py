@@ -15,7 +15,7 @@ from yakt.node.replica.driver import Driver
 CHECK_S = 1.0
 """How often to look for another leader, and to repeat a message that could not be sent."""
 START_AFTER_REPAIR_S = 600
-"""The time that a node asks for after a repair, to check and replay its log. `tools/yakt.service` allows the same."""
+"""The time that a node asks for after a repair or other progress of its start. `tools/yakt.service` allows the same."""
 
 
 async def report(driver: Driver, stop: trio.Event) -> None:
@@ -31,6 +31,12 @@ async def report(driver: Driver, stop: trio.Event) -> None:
         with trio.move_on_after(CHECK_S):
             await stop.wait()
     _send(address, "STOPPING=1\nSTATUS=stopping")
+
+
+def report_progress(step: str, percent: int) -> None:
+    """Extend the timeout of the start. The work itself calls this, so a start that hangs still times out."""
+    if address := os.environ.get("NOTIFY_SOCKET"):
+        _send(address, f"EXTEND_TIMEOUT_USEC={START_AFTER_REPAIR_S * 10**6}\nSTATUS={step}: {percent} %")
 
 
 async def report_repair(status: Callable[[], str]) -> None:

@@ -1,13 +1,17 @@
 """Logs how far a long step of a node's start has come. A step that is quick logs nothing."""
 
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextvars import ContextVar
 
 from yakt.batch import RecordBatch
 from yakt.logger import logger
 
 FIRST_S = 2.0
 EVERY_S = 5.0
+
+on_progress: ContextVar[Callable[[str, int], None]] = ContextVar("on_progress", default=lambda _step, _percent: None)
+"""Is called with the step and its percentage whenever those are logged."""
 
 
 class StartProgress:
@@ -31,4 +35,6 @@ class StartProgress:
         now = time.monotonic()
         if now >= self._log_at:
             self._log_at = now + EVERY_S
-            logger.info(f"starting: {self._step}", percent=100 * self._done // max(1, self._total, self._done))
+            percent = 100 * self._done // max(1, self._total, self._done)
+            logger.info(f"starting: {self._step}", percent=percent)
+            on_progress.get()(self._step, percent)
