@@ -43,8 +43,9 @@ async def check_partitions(node, options=""):
 
 
 @pytest.mark.external
-async def test_an_earlier_release_serves_the_whole_history(config, tmp_path, tmp_path_factory):
-    release = check_out("5a442359", tmp_path_factory.mktemp("release"))
+@pytest.mark.parametrize("commit", [pytest.param("5a442359", marks=pytest.mark.before_release), "b0a3df48"])
+async def test_an_earlier_release_serves_the_whole_history(commit, config, tmp_path, tmp_path_factory):
+    release = check_out(commit, tmp_path_factory.mktemp("release"))
     assert image_hash(release, config.node.data) == image_hash(SOURCES, config.node.data)
     oldest, second, *_ = snapshot_offsets(config)
     async with cluster_of_releases([config], tmp_path, {1: release}) as cluster:

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.usefixtures("autojump_clock")
 
 def with_snapshots(count, size=3):
     leader = Cluster(size=size, limits=LogLimits(segment_bytes=700, tail_bytes=400)).elect()
-    leader.write(f"CONFIG SET client-metrics/large metrics={'m' * 3000}")
+    leader.write(f"CONFIG SET client-metrics/large metrics={'m' * 30_000}")
     add_snapshots(leader, count, leader.cluster.up())
     return leader
 
@@ -43,12 +43,37 @@ def thinned(size):
     return leader
 
 
-@pytest.mark.parametrize(("suffix", "place"), [(".log", 3), (".checkpoint", 0), (".checkpoint", 5)])
-async def test_the_scrubber_keeps_the_history_from_the_next_remaining_snapshot(suffix, place):
+@pytest.mark.parametrize(("fault", "place"), [("zeros", 0), ("missing", 5), ("eio", -2), ("zeros", -1)])
+async def test_a_damaged_snapshot_after_the_start_of_the_log_costs_no_history(fault, place):
+    one = Scrubbed(with_snapshots(8, 1))
+    write(one.node, 1)
+    before = list(dict(one.store.snapshots))
+    one.damage(fmt.snapshot_name(before[place]), fault)
+    await one.find_and_repair()
+    assert (one.store.start_offset, one.scrubber.repairs) == (0, 1)
+    assert set(before) - set(dict(one.store.snapshots)) == {before[place]}
+    with pytest.raises(LookupError):  # A follower that is downloading it must turn to another.
+        one.store.snapshot_size(before[place])
+    assert await one.find() == []
+    check_start(one.node)
+
+
+async def test_a_trim_that_an_earlier_release_left_unfinished_is_finished_at_the_start(nursery):
+    node = with_snapshots(3, 1)
+    first, second, _ = dict(node.store.snapshots)
+    node.store.files.trim(first, 0)
+    Scrubbed(node).damage(fmt.snapshot_name(first), "missing")
+    check_start(node)
+    nursery.start_soon(Scrubbed(node).snapshots.run)
+    await trio.sleep(0.01)
+    assert node.store.start_offset == node.driver.core.quorum.log.start_offset == second.offset
+
+
+async def test_the_scrubber_keeps_the_history_from_the_next_remaining_snapshot():
     one = Scrubbed(thinned(1))
     assert await one.find() == []
     offsets = [snapshot_id.offset for snapshot_id, _ in one.store.snapshots]
-    damaged, following = one.names(suffix)[place : place + 2]
+    damaged, following = one.names(".log")[3:5]
     one.damage(damaged, "zeros")
     await one.find_and_repair()
     intact_from = int(following.rpartition("/")[2][:20])
@@ -89,7 +114,7 @@ async def test_a_download_of_a_thinned_snapshot_is_finished_or_started_again(pau
     new = cluster.others(leader)[0]
     cluster.kill(new)
     read = leader.store.read_snapshot
-    monkeypatch.setattr(leader.store, "read_snapshot", lambda snapshot_id, at, _size: read(snapshot_id, at, 500))
+    monkeypatch.setattr(leader.store, "read_snapshot", lambda snapshot_id, at, _size: read(snapshot_id, at, 5000))
     new.files = Disk()
     new.boot()
     while not any(name.endswith(fmt.PART) for name in new.files.names()):
@@ -125,5 +150,5 @@ async def test_a_list_of_snapshots_leaves_out_those_that_are_thinned_meanwhile(n
 async def test_a_node_with_many_snapshots_thins_all_within_seconds_of_its_first_cleaning(nursery):
     one = Scrubbed(with_snapshots(60, 1))
     nursery.start_soon(one.snapshots.run)
-    await trio.sleep(70)
+    await trio.sleep(61.5)
     assert len(one.store.snapshots) == RETAINED_SNAPSHOTS

@@ -175,6 +175,13 @@ def take_snapshot(store: Store, offset: int, epoch: int, *, size: int = 3, now_m
     return snapshot_id
 
 
+def clean_fully(store: Store, now_ms: int) -> None:
+    """Do all pieces of a cleaning."""
+    store.clean(now_ms)
+    while store.is_cleaning:
+        store.clean(now_ms)
+
+
 def replica(epoch: int, offset: int) -> OffsetAndEpoch:
     """A short form for expected values."""
     return OffsetAndEpoch(Epoch(epoch), Offset(offset))

@@ -9,7 +9,7 @@ from pathlib import Path
 import attrs
 from msgspec.structs import replace
 
-from tests.storage.directories import NOW_MS, SimulatedDirectory, fill, leader_change, take_snapshot
+from tests.storage.directories import NOW_MS, SimulatedDirectory, clean_fully, fill, leader_change, take_snapshot
 from yakt.batch import RecordBatch
 from yakt.config.settings import LogConfig
 from yakt.lab.dev.configs import dev_configs
@@ -40,7 +40,7 @@ def run_quietly(partitions, days, limits):
         snapshot_id = take_snapshot(store, store.end_offset, 1, now_ms=now_ms)
         store._snapshots._sizes[snapshot_id] = size = partitions * PARTITION_BYTES
         store._newest = store._snapshots._known[snapshot_id] = replace(store.newest_snapshot, size=size)
-        store.clean(now_ms)
+        clean_fully(store, now_ms)
         yield (store.end_offset - store.start_offset) / _HOUR_RECORDS / 24, store.statistics()
 
 

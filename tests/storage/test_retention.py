@@ -1,10 +1,14 @@
 """Snapshots between others are deleted before any log."""
 
+import itertools
+from contextlib import suppress
+
 import pytest
 
 from tests.storage.directories import (
     NOW_MS,
     SimulatedDirectory,
+    clean_fully,
     data,
     fill,
     leader_change,
@@ -13,12 +17,15 @@ from tests.storage.directories import (
     snapshot_bytes,
     take_snapshot,
 )
+from tests.storage.fake_files import PowerCut
 from tests.storage.quiet_model import DAY_MS, HOUR_MS, limits_of, run_quietly
+from yakt.batch import RecordBatch
 from yakt.errors import ReadError
 from yakt.storage import format as fmt
-from yakt.storage.cleaner import THINNED_MAX
-from yakt.storage.retention import RETAINED_SNAPSHOTS
+from yakt.storage.cleaner import MEASURED_MAX, THINNED_MAX
+from yakt.storage.retention import RETAINED_SNAPSHOTS, SPANS_MAX
 from yakt.storage.store import LogLimits
+from yakt.wire.batch import seal
 
 
 def started(**limits):
@@ -77,9 +84,7 @@ def test_the_oldest_snapshot_the_newest_two_and_the_whole_log_stay():
     directory, store = started(retention_bytes=39_000)
     ids = add_snapshots(store, 3 + 2 * THINNED_MAX)
     batches = read_all(store)
-    assert store.clean(NOW_MS) is None
-    assert len(store.snapshots) == 3 + THINNED_MAX
-    assert store.clean(NOW_MS) is None
+    clean_fully(store, NOW_MS)
     directory.kill(store)
     store = directory.open()
     assert list(dict(store.snapshots)) == [ids[0], *ids[-2:]]
@@ -126,3 +131,111 @@ def test_a_long_span_stays_while_its_end_is_within_the_retention():
     _, store = started(retention_ms=7 * DAY_MS)
     add_snapshots(store, 2, step_ms=40 * DAY_MS)
     assert store.clean(NOW_MS + 47 * DAY_MS) is None
+
+
+def add_snapshots_at(store, times_ms, record_bytes=100):
+    """Tiny snapshots, each after a batch with one of these times. As in a node, a header has the latest time so far."""
+    ids = []
+    for time_ms, latest_ms in zip(times_ms, itertools.accumulate(times_ms, max), strict=True):
+        fill(store, [RecordBatch(store.end_offset, 1, 1, *seal([bytes(record_bytes)], time_ms))])
+        ids.append(take_snapshot(store, store.end_offset, 1, now_ms=latest_ms))
+    return ids
+
+
+def hourly(count):
+    return [NOW_MS - hours * HOUR_MS for hours in reversed(range(count))]
+
+
+@pytest.mark.parametrize(("retention_bytes", "kept"), [(1 << 20, 20), (210_000, 18)])
+def test_replays_become_slow_only_to_make_room(retention_bytes, kept):
+    _, store = started(retention_bytes=retention_bytes)
+    add_snapshots(store, 20, record_bytes=1000)
+    clean_fully(store, NOW_MS)
+    assert (len(store.snapshots), store.start_offset) == (kept, 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("retention_bytes", [1 << 30, 170_000])
+def test_a_long_busy_log_is_thinned_evenly_and_in_pieces(retention_bytes):
+    directory, store = started(retention_ms=365 * DAY_MS, retention_bytes=retention_bytes)
+    add_snapshots_at(store, hourly(3 * SPANS_MAX))
+    operations = []
+    directory.files.fail = lambda operation, _name: operations.append(operation)
+    for _ in range(50):
+        operations.clear()
+        store.clean(NOW_MS)
+        assert operations.count("read") <= MEASURED_MAX
+        assert operations.count("rename") <= THINNED_MAX
+    offsets = [snapshot_id.offset for snapshot_id, _ in store.snapshots]
+    assert (len(offsets), store.start_offset, store.is_cleaning) == (SPANS_MAX + 1, 0, False)
+    assert max(end - start for start, end in itertools.pairwise(offsets)) <= 6
+
+
+@pytest.mark.parametrize("limit", [{"retention_ms": 2 * HOUR_MS}, {"retention_bytes": 11_000}])
+def test_a_lowered_retention_deletes_in_pieces(limit, monkeypatch):
+    monkeypatch.setattr("yakt.storage.cleaner.DELETED_BYTES", 6000)
+    directory, store = started(**limit)
+    ids = add_snapshots_at(store, hourly(60), record_bytes=3000)
+    for now_ms in (NOW_MS, NOW_MS + 60_000):
+        for _ in range(60):
+            names = set(directory.names())
+            store.clean(now_ms)
+            suffixes = [name.rpartition(".")[2] for name in names - set(directory.names())]
+            assert suffixes.count("log") <= 2
+            assert max(suffixes.count("checkpoint"), suffixes.count("deleted")) <= THINNED_MAX
+            if not store.is_cleaning:
+                break
+        if now_ms == NOW_MS:
+            assert (list(dict(store.snapshots)), store.statistics().segments) == (ids[-4:], 3)
+    assert sum(name.endswith(fmt.DELETED) for name in directory.names()) <= 1
+
+
+@pytest.mark.parametrize("is_repair", [False, True])
+@pytest.mark.parametrize("surviving", [lambda _count: 0, lambda count: count], ids=["power failure", "kill"])
+def test_the_log_starts_at_a_snapshot_after_a_crash_at_any_point_of_a_trim(surviving, is_repair):
+    for operations in itertools.count():
+        directory, store = started(retention_ms=1)
+        ids = add_snapshots_at(store, hourly(5), record_bytes=3000)
+        store.files.trim(ids[0], NOW_MS)
+        directory.files.cut_after = directory.files.operations + operations
+        with suppress(PowerCut):
+            if is_repair:
+                store.files.trim(ids[3], NOW_MS)
+            clean_fully(store, NOW_MS)
+            break
+        directory.files.crash(surviving)
+
+        store = directory.open(limits=LogLimits(retention_ms=1))
+        assert replica(1, store.start_offset) in dict(store.snapshots)
+        clean_fully(store, NOW_MS)
+        assert list(dict(store.snapshots)) == ids[3:]
+        assert (store.start_offset, store.statistics().segments) == (ids[3].offset, 1)
+    assert operations > 8
+
+
+@pytest.mark.parametrize(
+    ("wrong", "days"),
+    [(range(1), 365), (range(1, 2), 365), (range(2, 25), 365), (range(39, 40), 365), (range(30, 40), -365)],
+)
+def test_batches_from_a_wrong_clock_do_not_change_what_expires(wrong, days):
+    _, store = started(retention_ms=10 * HOUR_MS)
+    times_ms = hourly(40)
+    for place in wrong:
+        times_ms[place] += days * DAY_MS
+    ids = add_snapshots_at(store, times_ms)
+    clean_fully(store, NOW_MS)
+    assert list(dict(store.snapshots)) == ids[28:]
+
+
+def test_a_quiet_log_is_thinned_after_a_batch_from_the_future():
+    _, store = started()
+    add_snapshots_at(store, [NOW_MS + 365 * DAY_MS, *hourly(30)], record_bytes=4)
+    clean_fully(store, NOW_MS)
+    assert (len(store.snapshots), store.start_offset) == (RETAINED_SNAPSHOTS, 0)
+
+
+def test_the_snapshots_are_not_sorted_again_for_each_reader():
+    _, store = started()
+    add_snapshots(store, 2)
+    listed = store.snapshots
+    assert store.snapshots is listed

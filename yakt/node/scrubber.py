@@ -27,7 +27,7 @@ from yakt.storage.damage import FileDamage, describe_error
 from yakt.storage.disk import FileStatus
 from yakt.storage.scan import HEADER_SIZE
 from yakt.storage.scrub.check import ExpectedFile, begin_check, check_status
-from yakt.storage.scrub.plan import Rewrite, Roll, Step, Trim, WriteSnapshot, next_step
+from yakt.storage.scrub.plan import Rewrite, Roll, Step, Thin, Trim, WriteSnapshot, next_step
 from yakt.storage.store import Store
 from yakt.tasks import ContainFailure, start_supervised
 
@@ -43,6 +43,8 @@ PAUSE_S = 5.0
 WATCH_S = 1.0
 WATCH_ALL_EVERY = 5
 """The name and size of the active segment are checked every WATCH_S, and those of all files every fifth time."""
+WATCHED_FILES_MAX = 256
+"""How many names and sizes are checked before other tasks may run."""
 SETTLE_S = 0.25
 """The pause after a roll, in which the segment's last records normally commit, so that one snapshot is enough. Also the
 pause after a snapshot, in which followers and brokers fetch past its end, so that they need not download it."""
@@ -174,6 +176,10 @@ class Scrubber:
 
     async def check_statuses(self, names: Sequence[str]) -> None:
         """Check that these files exist, have the right sizes, and are the ones to which the node writes."""
+        for start in range(0, len(names), WATCHED_FILES_MAX):
+            await self._check_some_statuses(names[start : start + WATCHED_FILES_MAX])
+
+    async def _check_some_statuses(self, names: Sequence[str]) -> None:
         files = [file for name in names if (file := self._files.expected(name)) is not None]
         statuses = await self._in_own_directory(lambda: [self._status(file.name) for file in files])
         for before, status in zip(files, statuses or (), strict=False):
@@ -350,7 +356,7 @@ class Scrubber:
             return "the log has records that this release cannot put into a snapshot: use a newer release of YAKt"
         if step is None:
             return "the repair finishes when the last records of the log are committed, which needs a leader"
-        if isinstance(step, Trim):
+        if isinstance(step, Thin | Trim):
             name = fmt.snapshot_name(step.snapshot_id)
             if not await self._check_contents(name, is_paced=False):
                 if name in old_names and name in self._damage.unrepaired:
@@ -389,6 +395,8 @@ class Scrubber:
             case WriteSnapshot():
                 await self._snapshots.take()
                 await trio.sleep(SETTLE_S)
+            case Thin(damaged=damaged):
+                self._files.thin(damaged)
             case Trim(snapshot_id=snapshot_id):
                 self._files.trim(snapshot_id, self._snapshots.driver.environment.wall_ms())
                 self._snapshots.note_trimmed(snapshot_id)

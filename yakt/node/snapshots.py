@@ -36,6 +36,8 @@ PROMISED_MAX = 4
 """How many requested snapshots may wait to be written. Each keeps the old rows that have changed since its request."""
 CLEAN_S = 60.0
 """How often the log is trimmed, apart from after each snapshot."""
+CLEAN_REST_S = 0.05
+"""The pause between two pieces of cleaning."""
 PART_SIZE = 3 << 16
 """How many bytes of a snapshot one reply has: 256 KiB in Base64, so that no other client waits long. The size is a
 multiple of 3, so that parts can be concatenated before they are decoded."""
@@ -66,6 +68,8 @@ class OwnStore(ServiceStore, Protocol):
     def bytes_since_snapshot(self) -> int: ...
     @property
     def history_bytes(self) -> int: ...
+    @property
+    def is_cleaning(self) -> bool: ...
     def is_snapshot_damaged(self, snapshot_id: OffsetAndEpoch) -> bool: ...
     def clean(self, now_ms: int) -> OffsetAndEpoch | None: ...
     def save_recovery_point(self) -> None: ...
@@ -307,8 +311,11 @@ class Snapshots(SnapshotsOnRequest):
         """Write snapshots when they are due or requested, trim the log, and save the recovery point; until
         cancelled."""
         self._trim_at = trio.current_time() + CLEAN_S
+        if self.store.is_cleaning:
+            self.trim()
         while True:
-            with trio.move_on_after(CHECK_S):
+            is_trim_due = trio.current_time() >= self._trim_at
+            with trio.move_on_after(CLEAN_REST_S if is_trim_due else CHECK_S):
                 await self._wanted.wait()
             self._wanted = trio.Event()
             self.store.save_recovery_point()
@@ -379,10 +386,9 @@ class Snapshots(SnapshotsOnRequest):
         """Delete segments and snapshots past the retention limits, and tell the core the new log start offset."""
         if self.driver.loader.image.skipped:
             return  # a newer release can make sense of the records
-        count_before = len(self.store.snapshots)
         self.note_trimmed(self.store.clean(self.driver.environment.wall_ms()))
-        if len(self.store.snapshots) < count_before:
-            self._trim_at = 0.0  # The store deletes only some snapshots at a time.
+        if self.store.is_cleaning:
+            self._trim_at = 0.0
 
     def note_trimmed(self, oldest: OffsetAndEpoch | None) -> None:
         """Tell the image and the core that the store has deleted everything before `oldest`; None if nothing."""

@@ -9,7 +9,7 @@ file first: if the node crashes in the middle, the next start completes it. `yak
 from array import array
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
-from math import ceil
+from math import ceil, inf
 from typing import cast
 
 import attrs
@@ -107,6 +107,8 @@ class SegmentedLog:
     flushed_offset: Offset = Offset(0)
     appended_bytes: int = 0
     """Bytes written since the log was opened."""
+    trimmed_bytes: int = 0
+    """Bytes that `trim` has deleted since the log was opened."""
     _flush: PendingFlush | None = None
     _to_close: list[File] = attrs.field(factory=list)
     _readers: list[Segment] = attrs.field(factory=list)
@@ -331,15 +333,20 @@ class SegmentedLog:
             self._drop(self.segments.pop())
         self._create(offset)
 
-    def trim(self, start_offset: Offset) -> None:
-        """Let the log start at `start_offset`, the end of a durable snapshot, and delete the segments before it."""
+    def trim(self, start_offset: Offset, bytes_left: float = inf) -> None:
+        """Let the log start at `start_offset`, the end of a durable snapshot, and delete the segments before it.
+
+        Once `bytes_left` are deleted, the other segments are left to the next call.
+        """
         assert self.start_offset <= start_offset <= self.end_offset, f"trim to {start_offset}"
         if start_offset == self.start_offset and self._segment_of(start_offset) is self.segments[0]:
             return
         self.start_offset = start_offset
         self.raise_first_epoch()
         self.save_epochs()
-        while len(self.segments) > 1 and self.segments[1].base_offset <= start_offset:
+        while len(self.segments) > 1 and self.segments[1].base_offset <= start_offset and bytes_left > 0:
+            bytes_left -= self.segments[0].size
+            self.trimmed_bytes += self.segments[0].size
             self._drop(self.segments.pop(0))
         self.tail.drop_below(self.segments[0].base_offset)
         self.disk.sync_directory(fmt.LOG_DIRECTORY)
@@ -421,6 +428,11 @@ class SegmentedLog:
             return later + segment.size - self._head_of(segment, offset).position
         except ReadError:
             return later + segment.size - segment.batch_before(offset)[0]
+
+    def bytes_below(self, offset: Offset) -> int:
+        """The size of the segments that a trim to `offset` deletes."""
+        count = bisect_right(self.segments, offset, key=lambda segment: segment.base_offset) - 1
+        return sum(segment.size for segment in self.segments[: max(0, count)])
 
     def segment_at(self, base_offset: Offset) -> Segment | None:
         """The segment that starts at this offset, if there is one."""

@@ -6,7 +6,7 @@ the name of a snapshot was complete once: if it is corrupt, it was changed later
 """
 
 import contextlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
@@ -84,6 +84,8 @@ class SnapshotFiles:
         self.before_adopted: Callable[[OffsetAndEpoch], None] = lambda _snapshot_id: None
         self.on_adopted: Callable[[SnapshotFile], None] = lambda snapshot: None
         self._sizes: dict[OffsetAndEpoch, int] = {}
+        self._listed: tuple[tuple[OffsetAndEpoch, int], ...] | None = None
+        """The result of `sizes`, until a snapshot is added or deleted."""
         self._known: dict[OffsetAndEpoch, SnapshotFile] = {}
         self._deleted: dict[OffsetAndEpoch, _Deleted] = {}
         self._served: dict[OffsetAndEpoch, File] = {}
@@ -109,12 +111,14 @@ class SnapshotFiles:
     @property
     def ids(self) -> tuple[OffsetAndEpoch, ...]:
         """The ids of all snapshots, oldest first."""
-        return tuple(sorted(self._sizes))
+        return tuple(snapshot_id for snapshot_id, _ in self.sizes)
 
     @property
     def sizes(self) -> tuple[tuple[OffsetAndEpoch, int], ...]:
         """Ids and sizes in bytes, oldest first."""
-        return tuple(sorted(self._sizes.items()))
+        if self._listed is None:
+            self._listed = tuple(sorted(self._sizes.items()))
+        return self._listed
 
     @property
     def deleted_bytes(self) -> int:
@@ -131,7 +135,7 @@ class SnapshotFiles:
                 return self.check(snapshot_id)
             except StorageError as exc:
                 notes.append(f"{exc}: ignored it")
-                del self._sizes[snapshot_id]
+                self._forget(snapshot_id)
         return None
 
     def set_aside(self, notes: list[str]) -> None:
@@ -299,6 +303,7 @@ class SnapshotFiles:
         self.disk.rename(file.name, name)
         self.disk.sync_directory(fmt.LOG_DIRECTORY)
         self._sizes[snapshot_id] = size
+        self._listed = None
         self._stop_serving(snapshot_id)
         snapshot = self._describe(snapshot_id, first)
         self.on_adopted(snapshot)
@@ -314,25 +319,50 @@ class SnapshotFiles:
 
     # --- removing ---
 
-    def retire(self, snapshot_id: OffsetAndEpoch, now_ms: int) -> None:
-        """Delete a snapshot, durably. It can still be read for a minute, or as long as it is being downloaded."""
-        name = fmt.snapshot_name(snapshot_id)
-        self.disk.rename(name, name + fmt.DELETED, missing_ok=True)
-        self.disk.sync_directory(fmt.LOG_DIRECTORY)
-        was_read = snapshot_id in self._served
-        self._deleted[snapshot_id] = _Deleted(self._sizes.pop(snapshot_id), now_ms + DELETE_DELAY_MS, was_read)
-        self._known.pop(snapshot_id, None)
+    def retire(self, ids: Sequence[OffsetAndEpoch], now_ms: int) -> None:
+        """Delete snapshots, durably. Each can still be read for a minute, or as long as it is being downloaded."""
+        for snapshot_id in ids:
+            name = fmt.snapshot_name(snapshot_id)
+            self.disk.rename(name, name + fmt.DELETED, missing_ok=True)
+            was_read = snapshot_id in self._served
+            self._deleted[snapshot_id] = _Deleted(self._sizes[snapshot_id], now_ms + DELETE_DELAY_MS, was_read)
+            self._forget(snapshot_id)
+        if ids:
+            self.disk.sync_directory(fmt.LOG_DIRECTORY)
 
-    def sweep(self, now_ms: int) -> None:
-        """Remove the files of deleted snapshots that nobody has read for a minute."""
-        for snapshot_id, deleted in list(self._deleted.items()):
+    def discard(self, snapshot_id: OffsetAndEpoch) -> None:
+        """Delete a damaged snapshot, durably and at once, so that whoever is downloading it asks for another."""
+        self._stop_serving(snapshot_id)
+        self.disk.unlink(fmt.snapshot_name(snapshot_id))
+        self.disk.sync_directory(fmt.LOG_DIRECTORY)
+        self._forget(snapshot_id)
+
+    def _forget(self, snapshot_id: OffsetAndEpoch) -> None:
+        del self._sizes[snapshot_id]
+        self._known.pop(snapshot_id, None)
+        self._listed = None
+
+    def sweep(self, now_ms: int, files_left: int, bytes_left: int) -> bool:
+        """Remove the files of deleted snapshots that nobody has read for a minute, until either limit is used up.
+
+        Returns whether all of them are removed.
+        """
+        due = []
+        for snapshot_id, deleted in self._deleted.items():
             if deleted.was_read:
                 deleted.was_read = False
                 deleted.due_ms = now_ms + DELETE_DELAY_MS
             elif now_ms >= deleted.due_ms:
-                del self._deleted[snapshot_id]
-                self._stop_serving(snapshot_id)
-                self.disk.unlink(fmt.snapshot_name(snapshot_id) + fmt.DELETED)
+                due.append(snapshot_id)
+
+        for snapshot_id in due:
+            if files_left <= 0 or bytes_left <= 0:
+                return False
+            files_left -= 1
+            bytes_left -= self._deleted.pop(snapshot_id).size
+            self._stop_serving(snapshot_id)
+            self.disk.unlink(fmt.snapshot_name(snapshot_id) + fmt.DELETED)
+        return True
 
     def close(self) -> None:
         """Close all files."""

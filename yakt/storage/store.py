@@ -489,9 +489,14 @@ class Store:
         Snapshots between others go first; see `yakt.storage.retention`. Then the oldest snapshot and the log after it
         go, while there are at least two snapshots and a limit is exceeded. The log before the first snapshot is deleted
         if the size alone exceeds its limit. Returns the oldest snapshot that is left, or None if the start of the
-        history is unchanged. If snapshots were deleted, another call may delete more.
+        history is unchanged. A call does only a piece of the work; see `is_cleaning`.
         """
         return self._cleaner.clean(self._newest, now_ms)
+
+    @property
+    def is_cleaning(self) -> bool:
+        """Whether `clean` has unfinished work, and should be called again soon."""
+        return self._cleaner.has_work
 
     def size_limit(self) -> int:
         """How many bytes the log and the snapshots may have at present."""

@@ -5,7 +5,7 @@ from random import Random
 from msgspec.structs import replace
 
 from yakt.ids import OffsetAndEpoch
-from yakt.storage.scrub.plan import DirectoryState, Rewrite, Roll, Trim, WriteSnapshot, next_step
+from yakt.storage.scrub.plan import DirectoryState, Rewrite, Roll, Thin, Trim, WriteSnapshot, next_step
 
 END = 10
 
@@ -35,6 +35,10 @@ def after(state, step):
         case WriteSnapshot():
             damaged = [one for one in state.damaged_snapshots if one != state.applied]
             return replace(state, intact_snapshots=[*state.intact_snapshots, state.applied], damaged_snapshots=damaged)
+        case Thin(kept, damaged):
+            assert kept in state.intact_snapshots
+            assert state.start_offset < damaged.offset < kept.offset
+            return replace(state, damaged_snapshots=[one for one in state.damaged_snapshots if one != damaged])
         case Trim(kept):
             assert kept in state.intact_snapshots
             assert kept.offset >= state.start_offset
@@ -48,7 +52,7 @@ def after(state, step):
 
 
 def repaired(state):
-    for _ in range(6):
+    for _ in range(6 + len(state.damaged_snapshots)):
         if (step := next_step(state)) is None:
             return state
         state = after(state, step)
@@ -67,4 +71,4 @@ def test_a_repair_ends_removes_all_damage_and_gives_up_no_more_history_than_it_m
             for one in before.intact_snapshots:
                 if before.start_offset <= one.offset < state.start_offset:
                     less = after(before, Trim(one))
-                    assert less.damaged_segment_ends or set(less.damaged_snapshots) - {before.applied}, seed
+                    assert less.damaged_segment_ends, seed

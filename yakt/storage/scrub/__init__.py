@@ -19,7 +19,8 @@ the file since. Ordinary reads check what they return too, and report to the sam
 Repairing it. A small file is written again from the bytes that the node last loaded or stored. A segment cannot be
 written again, because the image has the result of its records and not the records. But a snapshot after the segment
 makes it unnecessary, so the repair is early retention: trim the log to the first intact snapshot after the damage, and
-write one if there is none. The same goes for a damaged snapshot. Four rules refine this, each against one failure:
+write one if there is none. The same goes for a damaged snapshot at the start of the log. Any later snapshot is simply
+deleted, once there is a newer one that is intact. Four rules refine this, each against one failure:
 
 1. **Roll first.** A damaged active segment may have been deleted, so no further write may be acknowledged into it.
 

@@ -137,7 +137,9 @@ class StoreFiles:
 
     def trim(self, snapshot_id: OffsetAndEpoch, now_ms: int) -> None:
         """Carry out `Trim`, after the snapshot was checked."""
-        for older in self._snapshots.ids:
-            if older < snapshot_id:
-                self._snapshots.retire(older, now_ms)
         self._log.trim(snapshot_id.offset)
+        self._snapshots.retire([older for older in self._snapshots.ids if older < snapshot_id], now_ms)
+
+    def thin(self, damaged: OffsetAndEpoch) -> None:
+        """Carry out `Thin`, after the later snapshot was checked."""
+        self._snapshots.discard(damaged)

@@ -27,9 +27,11 @@ class DirectoryState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def intact_from(self) -> int:
-        """The first offset of the log that lies after all damaged snapshots and all damaged older segments."""
-        after_snapshots = [snapshot.offset + 1 for snapshot in self.damaged_snapshots]
-        return max([self.start_offset, *self.damaged_segment_ends, *after_snapshots])
+        """The first offset from which the history can be kept. Of the snapshots, it needs only the one at its start."""
+        start_offset: int = self.start_offset
+        if any(snapshot.offset == start_offset for snapshot in self.damaged_snapshots):
+            start_offset += 1
+        return max([start_offset, *self.damaged_segment_ends])
 
 
 class Roll(msgspec.Struct, frozen=True):
@@ -52,7 +54,14 @@ class Trim(msgspec.Struct, frozen=True):
     snapshot_id: OffsetAndEpoch
 
 
-Step: TypeAlias = Roll | Rewrite | WriteSnapshot | Trim
+class Thin(msgspec.Struct, frozen=True):
+    """Check this snapshot. If it is intact, delete the earlier one that is `damaged`, and nothing else."""
+
+    snapshot_id: OffsetAndEpoch
+    damaged: OffsetAndEpoch
+
+
+Step: TypeAlias = Roll | Rewrite | WriteSnapshot | Thin | Trim
 
 
 def next_step(state: DirectoryState) -> Step | None:
@@ -65,6 +74,16 @@ def next_step(state: DirectoryState) -> Step | None:
         return WriteSnapshot()
     if not state.damaged_segment_ends and not state.damaged_snapshots:
         return None
+
+    # The log has all that a snapshot after its start has. But starts and downloads need the newest one to be intact.
+    redundant = [snapshot for snapshot in state.damaged_snapshots if snapshot.offset > state.start_offset]
+    if redundant:
+        if state.intact_snapshots and state.intact_snapshots[-1] > redundant[0]:
+            return Thin(state.intact_snapshots[-1], redundant[0])
+        if state.applied is not None and state.applied > redundant[0]:
+            return WriteSnapshot()
+        return None
+
     for snapshot in state.intact_snapshots:
         if snapshot.offset >= state.intact_from:
             return Trim(snapshot)
