@@ -2,6 +2,8 @@
 
 Each figure is the CPU time of a whole process, or a node's resident memory, as the median of rounds that alternate
 between the ages. Every round has a new copy of the directory. A start lasts until the node has answered a read.
+
+For clusters that are not quiet, see `tests.bench.aged_busy`.
 """
 
 import argparse
@@ -84,6 +86,10 @@ def cpu_s(pid: int) -> float:
     return sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15])) / os.sysconf("SC_CLK_TCK")
 
 
+def resident_mb(pid: int) -> float:
+    return int(Path(f"/proc/{pid}/status").read_text().split("VmRSS:")[1].split()[0]) / 1024
+
+
 @contextmanager
 def serving(tree: Path, config: Config) -> Iterator[int]:
     """The id of a node's process, once it serves."""
@@ -102,7 +108,7 @@ def measure_node(tree: Path, config: Config) -> Iterator[tuple[str, float]]:
         yield "start", (started_s := cpu_s(pid))
         client.ask_line("HISTORY topic/old timeout=60000")
         yield "first HISTORY, without an index", cpu_s(pid) - started_s
-        yield "memory after that, MB", int(Path(f"/proc/{pid}/status").read_text().split("VmRSS:")[1].split()[0]) / 1024
+        yield "memory after that, MB", resident_mb(pid)
 
 
 def measure(tree: Path, configs: list[Config]) -> Iterator[tuple[str, float]]:
