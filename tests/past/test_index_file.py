@@ -233,6 +233,7 @@ async def test_entries_of_a_deleted_snapshot_leave_the_file_although_the_log_is_
 
 
 async def test_entries_of_deleted_segments_leave_the_file_although_no_snapshot_was_deleted(node, monkeypatch):
+    monkeypatch.setattr("yakt.past.log_entries.JOINED_BYTES", 0)
     for name in "mn":
         node.write([config(name)] * 300)
         await node.index()
@@ -292,7 +293,15 @@ async def test_a_file_that_was_deleted_under_a_running_node_is_written_again(nod
     node.file.unlink()
     node.write([config("n")] * 300)
     await node.index()
-    assert [one.end for one in Frames(lenient=False).decode(node.file.read_bytes())] == [301, 601]
+    assert log_ranges(node) == [(0, 601)]
+
+
+async def test_entries_that_were_too_many_to_wait_reach_the_file(node, monkeypatch):
+    monkeypatch.setattr("yakt.past.index.UNSAVED_MAX", 0)
+    for name in "mn":
+        node.write([config(name)] * 300)
+        await node.index()
+    assert log_ranges(node) == [(0, 601)]
 
 
 async def test_blame_finds_the_sender_in_every_piece_of_a_batch(node):

@@ -7,6 +7,7 @@ later offset and can go on from there. There is only one, its partitions are pac
 runs short.
 """
 
+from bisect import bisect_right
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Any, Protocol
@@ -361,8 +362,9 @@ class History:
 
     def _base(self, at: int) -> OffsetAndEpoch | None:
         """The newest kept snapshot at or below `at`."""
-        ids = [snapshot_id for snapshot_id, _ in self._store.snapshots if snapshot_id.offset <= at]
-        return max(ids, default=None, key=lambda snapshot_id: snapshot_id.offset)
+        snapshots = self._store.snapshots
+        count = bisect_right(snapshots, at, key=lambda snapshot: snapshot[0].offset)
+        return snapshots[count - 1][0] if count else None
 
     async def _load(self, at: int) -> MetadataImage:
         """A new image, of the last snapshot at or below `at`. Raises StorageError if that is corrupt."""

@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+import sys
 from argparse import Namespace
 from contextlib import ExitStack
 from unittest.mock import Mock
@@ -144,8 +145,8 @@ async def test_the_index_of_an_idle_node_does_not_grow(config, data):
         await index.save()
     await restarted.load()
     store.close()
-    assert [(entry.start, entry.end) for entry in index._log] == [(0, 300), (300, 2100)]
-    assert restarted._log == index._log
+    assert [(entry.start, entry.end) for entry in index._log] == [(0, 2100)]
+    assert list(restarted._log) == list(index._log)
 
 
 def test_verify_loads_equal_snapshots_once_but_finds_the_one_that_differs(data, monkeypatch):
@@ -180,3 +181,20 @@ def test_more_snapshots_than_the_soft_limit_of_open_files_can_be_opened(data):
         shutil.copy(first, first.with_name(f"{offset:020}-{1:010}.checkpoint"))
     command = ["sh", "-c", 'ulimit -Sn 64 && exec "$@"', "sh", *OPEN, data, "summary"]
     assert subprocess.run(command, capture_output=True, check=False).stdout.startswith(b"OK brokers=3 ")
+
+
+@pytest.mark.slow
+def test_a_generated_log_with_a_change_every_five_seconds_can_be_verified_and_exported(tmp_path):
+    [config] = dev_configs(tmp_path, nodes=1, base_port=20_000)
+    write_aged([config], 2, partitions=5, change_s=5)
+    printed = subprocess.check_output([sys.executable, "-m", "yakt", "log", "--verify", config.node.data], text=True)
+    assert printed.count("is equal to the image of the log") == 2
+    [segment] = config.node.data.glob(f"{LOG}/*.log")
+    changes = segment.read_bytes().count(b"busy")
+    assert changes == pytest.approx(2 * 720, abs=25)
+
+    # The manual recommends this command for exporting the changes.
+    exported = subprocess.check_output(
+        [*OPEN, config.node.data, "history", "cluster", "--json", "--limit", "10000"], text=True
+    )
+    assert sum('"job"' in line for line in exported.splitlines()) == changes
