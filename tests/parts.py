@@ -84,6 +84,12 @@ PARTS = {
     "machines": ("tests/machines/",),
 }
 """The directories and files of each part."""
+_WITH_ONE_WORKER = frozenset({"aging", "degraded", "distance", "faults", "kubernetes", "macos", "suite"})
+"""One test of these parts can keep two cores busy. Beside another test, its servers would miss their timeouts."""
+
+
+def workers_for(parts):
+    return 2 if _WITH_ONE_WORKER.isdisjoint(parts) else 1
 
 
 def part_of(nodeid):

@@ -1,6 +1,6 @@
 """Which tests a run includes, how they are shared between workers, and what may be skipped in CI.
 
-Tests that are named, by path, `-k`, `-m` or `--last-failed`, run one after the other. `--all` runs every test on
+Tests that are named, by path, `-k`, `-m` or `--last-failed`, run one after the other. `--all` runs those of CI on
 several workers, and `--before-release` those that CI leaves out. Otherwise the run is the quick one: two workers, and
 no test that is marked `slow`, `external` or `before_release`.
 """
@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from tests import costs
-from tests.parts import PARTS, part_of
+from tests.parts import PARTS, part_of, workers_for
 
 pytest.register_assert_rewrite("tests.support")  # before conftest.py imports it
 
@@ -78,10 +78,16 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, int, int]:
     may_have_workers = hasattr(option, "numprocesses") and not hasattr(config, "workerinput") and not option.usepdb
     if (option.all or not is_named) and may_have_workers:
         if option.numprocesses is None:
-            option.numprocesses = WORKERS_FOR_ALL if option.all else WORKERS
+            option.numprocesses = _workers(config)
         if option.numprocesses and option.dist == "no":
             option.dist = "loadfile"  # The tests of one file may share a cluster, or use the same ports.
     return (yield)
+
+
+def _workers(config: pytest.Config) -> int:
+    if config.option.before_release is not None:
+        return workers_for(config.option.before_release or PARTS)
+    return WORKERS_FOR_ALL if config.option.all else WORKERS
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -113,10 +119,16 @@ def pytest_sessionfinish() -> None:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Spare the quick run the import of modules whose `pytestmark` deselects all their tests."""
+    """Spare the quick run the import of modules whose `pytestmark` deselects all their tests, and a part the
+    import of other parts.
+    """
     is_module = collection_path.name.startswith("test_") and collection_path.suffix == ".py"
     if config.option.markexpr == QUICK and is_module and is_left_out_whole(collection_path):
         return True
+    if config.option.before_release and is_module:
+        part = part_of(os.path.relpath(collection_path, config.rootpath))
+        if part is not None and part not in config.option.before_release:
+            return True
     return None
 
 
@@ -155,12 +167,13 @@ def _rank(unit: str) -> tuple[int, bool]:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark as external what uses Java or a browser, and leave out in CI what need not run there."""
+    """Mark as external what uses Java or a browser, and leave out of CI and `--all` what runs before a release."""
     if _EXTERNAL_FIXTURES.intersection(getattr(item, "fixturenames", ())):
         item.add_marker(pytest.mark.external)
     part = part_of(item.nodeid)
     if part and item.get_closest_marker("before_release") and item.config.option.before_release is None:
-        item.add_marker(pytest.mark.skipif(IS_CI, reason=f"run it with: tools/test --before-release {part}"))
+        is_left_out = IS_CI or item.config.option.all
+        item.add_marker(pytest.mark.skipif(is_left_out, reason=f"run it with: tools/test --before-release {part}"))
 
 
 def is_quick(item: pytest.Item) -> bool:
@@ -200,6 +213,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """In CI, only `skipif` may skip a test. `pytest.skip()` says that something is missing on the machine.
+    Before a release, nothing may skip a test, because `skipif` also tests for root and for Linux.
 
     Tests of every package make certificates, and few machines lack openssl. So they need no marker: on such a machine,
     a test that ends because openssl is missing counts as skipped.
@@ -212,8 +226,10 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
             1,
             "openssl is needed to make certificates (Debian: apt-get install openssl)",
         )
-    if not hasattr(report, "wasxfail") and not any(mark.args[0] for mark in item.iter_markers("skipif")):
-        _fail_if_skipped_in_ci(report)
+    does_not_apply = any(mark.args[0] for mark in item.iter_markers("skipif"))
+    is_excused = does_not_apply and item.config.option.before_release is None
+    if not hasattr(report, "wasxfail") and not is_excused:
+        _fail_if_skipped(report, item.config)
     return report
 
 
@@ -224,7 +240,7 @@ def pytest_make_collect_report(
     """The same for a module that `pytest.importorskip` skips."""
     with _one_worker_at_a_time(collector):
         report = yield
-    _fail_if_skipped_in_ci(report)
+    _fail_if_skipped(report, collector.config)
     return report
 
 
@@ -237,9 +253,10 @@ def _one_worker_at_a_time(collector: pytest.Collector) -> Iterator[None]:
         yield
 
 
-def _fail_if_skipped_in_ci(report: pytest.TestReport | pytest.CollectReport) -> None:
-    if IS_CI and report.skipped:
+def _fail_if_skipped(report: pytest.TestReport | pytest.CollectReport, config: pytest.Config) -> None:
+    must_run = IS_CI or config.option.before_release is not None
+    if must_run and report.skipped:
         assert isinstance(report.longrepr, tuple)
         reason = report.longrepr[2].removeprefix("Skipped: ")
         report.outcome = "failed"
-        report.longrepr = f"With CI=true, nothing that a test needs may be missing: {reason}"
+        report.longrepr = f"In CI and before a release, nothing that a test needs may be missing: {reason}"

@@ -62,7 +62,7 @@ def run_suite(tmp_path, arguments, ci="", directory="tests/node", source=TESTS):
     ("arguments", "ci", "outcomes", "has_workers"),
     [
         ([], "", {"quick": "PASSED"}, True),
-        (["--all"], "", OUTSIDE_CI, True),
+        (["--all"], "", OUTSIDE_CI | {"variant": "SKIPPED"}, True),
         (["--all"], "true", OUTSIDE_CI | {"page": "ERROR", "variant": "SKIPPED"}, True),
         (["tests/node/test_it.py"], "", OUTSIDE_CI, False),
         (["-k", "long"], "", {"long": "PASSED"}, False),
@@ -81,7 +81,7 @@ def test_which_tests_run(
         if (name := re.search(r"::test_(\w+)", line)) and (outcome := re.search("PASSED|SKIPPED|ERROR", line))
     }
     assert seen == outcomes, done.stdout + done.stderr
-    assert (f"{WORKERS_FOR_ALL if arguments else 2} workers" in done.stdout) == has_workers
+    assert (f"{WORKERS_FOR_ALL if '--all' in arguments else 2} workers" in done.stdout) == has_workers
     assert done.returncode == ("ERROR" in outcomes.values())
 
 
@@ -122,6 +122,27 @@ def test_a_test_that_belongs_to_no_part_fails(tmp_path, arguments):
     done = run_suite(tmp_path, [*arguments, "-n0", "-k", "variant"], "true", directory="tests/new")
     assert done.returncode == 1
     assert "belongs to no part" in done.stdout
+
+
+MISSING = """
+import pytest
+
+pytestmark = pytest.mark.before_release
+
+def test_program(): pytest.skip("kubelet is needed")
+
+@pytest.mark.skipif(True, reason="root is needed")
+def test_root(): pass
+"""
+
+
+def test_a_release_run_fails_if_anything_is_missing(tmp_path):
+    done = run_suite(
+        tmp_path, ["--before-release", "kubernetes"], directory="tests/machines/kubernetes", source=MISSING
+    )
+    assert done.returncode == 1
+    assert "1 worker " in done.stdout
+    assert "= 1 failed, 1 error in" in done.stdout
 
 
 def test_a_part_runs_no_test_of_another_part(tmp_path):
