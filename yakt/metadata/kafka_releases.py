@@ -71,6 +71,15 @@ class KafkaRelease(NamedTuple):
         return levels
 
 
+def is_after_newest(text: str) -> bool:
+    """Whether this is the version of a release that is newer than all that YAKt knows, such as `9.0.1`."""
+    numbers = re.match(r"([0-9]{1,4})\.([0-9]{1,4})", text)
+    if numbers is None:
+        return False
+    major, minor = NEWEST_RELEASE.split(".")
+    return (int(numbers[1]), int(numbers[2])) > (int(major), int(minor))
+
+
 def parse_release(text: str) -> KafkaRelease:
     """Read a value of `--release-version`. Raises ValueError, with a message for the user."""
     if not re.fullmatch(RELEASE_PATTERN, text):

@@ -343,3 +343,9 @@ def test_the_file_of_another_node_can_be_derived(cluster):
     assert main(["example-config", "cluster/n4", "--join", "cluster/n1/node.toml", "--id=4", "--host=n4"]) == 0
     config = config_of(cluster / "n4/node4.toml")
     assert ([voter.id for voter in config.cluster.voters], config.kafka.advertised.host) == ([1, 2, 3, 4], "n4")
+
+
+@pytest.mark.parametrize(("release", "is_newer"), [("4.50", True), ("10.0.1", True), ("3.6", False), ("new", False)])
+def test_a_newer_kafka_is_advised_the_newest_levels(tmp_path, capsys, release, is_newer):
+    assert main(["init", str(tmp_path / "c"), "--hosts", "n1", "--brokers", "b1", "--release-version", release]) == 1
+    assert ("Newer brokers should run at the levels of" in capsys.readouterr().err) == is_newer

@@ -11,7 +11,7 @@ import attrs
 from yakt.config.example import SIZES
 from yakt.errors import ConfigError
 from yakt.metadata.features import METADATA_LEVEL, kafka_release
-from yakt.metadata.kafka_releases import KafkaRelease, parse_release
+from yakt.metadata.kafka_releases import NEWEST_RELEASE, KafkaRelease, is_after_newest, parse_release
 from yakt.metadata.printable import printable
 from yakt.net.address import Address, refuse_login
 from yakt.net.listening import is_loopback, is_name
@@ -139,7 +139,13 @@ def check_release(text: str) -> None:
     try:
         release = parse_release(text)
     except ValueError as exc:
-        raise refusal(f"--release-version: {exc}") from None
+        problem = f"--release-version: {exc}"
+        if is_after_newest(text):
+            problem += (
+                f". Newer brokers should run at the levels of {NEWEST_RELEASE}, so give {NEWEST_RELEASE} for them. "
+                "That has been tried only with a pretended broker"
+            )
+        raise refusal(problem) from None
     if release.metadata_version < METADATA_LEVEL:
         oldest = kafka_release(METADATA_LEVEL)
         raise refusal(f"--release-version: Kafka {text} has no dynamic quorum: use brokers of {oldest} or later")
