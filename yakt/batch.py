@@ -1,4 +1,4 @@
-"""Record batches as the log and the consensus core handle them: offsets, an epoch, and an opaque body.
+"""Record batches as the log and the consensus core handle them: offsets, an epoch, and an opaque body. Pure.
 
 Kafka's record batch (magic 2) starts with 21 bytes that its CRC does not cover, among them the base offset and the
 leader epoch. So the leader encodes the `body`, which is everything after them, once; the first 21 bytes are added when

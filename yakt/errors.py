@@ -1,4 +1,4 @@
-"""YAKt's exceptions. There is one class for each way of handling an error."""
+"""YAKt's exceptions. There is one class for each way of handling an error. Pure."""
 
 from collections.abc import Mapping, Sequence
 

@@ -1,4 +1,4 @@
-"""Types for identifiers, offsets and epochs, so that a type checker notices when they are confused.
+"""Types for identifiers, offsets and epochs, so that a type checker notices when they are confused. Pure.
 
 Short commands import this module, so it does not import attrs, which takes longer than all the rest.
 """

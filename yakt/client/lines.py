@@ -1,4 +1,4 @@
-"""Lines to bytes and back, and where a reply ends. Imports little, for a quick start of commands."""
+"""Lines to bytes and back, and where a reply ends. Imports little, for a quick start of commands. Pure."""
 
 import json
 from collections.abc import Sequence

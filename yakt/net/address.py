@@ -1,4 +1,4 @@
-"""The address of a listener: a host and a port. No name is looked up here.
+"""The address of a listener: a host and a port. No name is looked up here. Pure.
 
 Short commands import this module, so it imports `ipaddress` only where it is needed.
 """

@@ -1,4 +1,4 @@
-"""What is left of a damaged log, as plain values. `yakt.repair.survey` reads them from the files."""
+"""What is left of a damaged log, as plain values. `yakt.repair.survey` reads them from the files. Pure."""
 
 from itertools import pairwise
 

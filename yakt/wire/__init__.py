@@ -1,1 +1,1 @@
-"""Encoding and decoding of Kafka's types, of record batches, and of length-prefixed frames. Does no I/O."""
+"""Encoding and decoding of Kafka's types, of record batches, and of length-prefixed frames. Does no I/O. Pure."""

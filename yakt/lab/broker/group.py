@@ -1,4 +1,4 @@
-"""The state machine of one consumer group under Kafka's classic protocol, with static members (KIP-345).
+"""The state machine of one consumer group under Kafka's classic protocol, with static members (KIP-345). Pure.
 
 A rebalance has two phases. In the join phase (PreparingRebalance), every member sends JoinGroup, and the coordinator
 answers all these requests together. In the sync phase (CompletingRebalance), every member sends SyncGroup. The group

@@ -1,4 +1,4 @@
-"""What the hosts and the quorum report at one moment."""
+"""What the hosts and the quorum report at one moment. Pure."""
 
 from collections.abc import Mapping, Sequence
 from enum import StrEnum, auto

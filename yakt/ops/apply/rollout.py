@@ -1,4 +1,4 @@
-"""The order in which a run changes the servers, and the gates between them. All effects go through `ports`.
+"""The order in which a run changes the servers, and the gates between them. All effects go through `ports`. Pure.
 
 1. Nodes that are down start together, because a quorum that is down needs several at once.
 2. New nodes become voters before removed ones leave, so the quorum never shrinks on the way.

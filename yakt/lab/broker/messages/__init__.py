@@ -1,4 +1,4 @@
-"""The messages that only brokers answer, declared as those in `yakt.kafka.messages` are.
+"""The messages that only brokers answer, declared as those in `yakt.kafka.messages` are. Pure.
 
 A field is declared for the versions that `yakt.lab.broker.apis` offers; Kafka 4 has removed the earlier ones.
 """
