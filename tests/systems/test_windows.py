@@ -159,9 +159,10 @@ def test_the_installers_refuse_in_one_line(script):
     assert "run on Windows" in line
 
 
-def test_the_fixture_refuses_and_other_tests_run(tmp_path):
+def test_the_fixture_refuses_and_other_tests_run(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     (tmp_path / "test_it.py").write_text("def test_plain(): pass\ndef test_kafka(kafka_cluster): pass\n")
-    printed = python("-m", "pytest", "-q", cwd=tmp_path, status=1).stdout
+    printed = python("-m", "pytest", "-q", "-p", "yakt.testing.fixtures", cwd=tmp_path, status=1).stdout
     assert "1 passed, 1 error" in printed
     assert "does not run on Windows: use it in WSL" in printed
 

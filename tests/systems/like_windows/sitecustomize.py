@@ -38,7 +38,9 @@ def disguise(module, values):
 
         return property(get, lambda self, value: vars(self).update({name: value}))
 
-    module.__class__ = type("module", (ModuleType,), {name: attribute(name) for name in values})
+    members = {name: attribute(name) for name in values}
+    members["__new__"] = lambda _, *arguments: ModuleType(*arguments)  # importlib creates modules with `type(sys)`.
+    module.__class__ = type("module", (ModuleType,), members)
 
 
 def import_unless_hidden(name, *arguments, real=builtins.__import__, **options):
