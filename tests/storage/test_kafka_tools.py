@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.kafka.lab.releases import EACH_RELEASE
+from tests.kafka.lab.releases import EACH_RELEASE, EACH_RELEASE_NEWEST_IN_CI
 from tests.kafka.lab.tools import Tools
 from tests.storage.directories import NOW_MS
 from yakt.batch import RecordBatch, SnapshotFooter, SnapshotHeader
@@ -67,11 +67,30 @@ def test_dump_log_finds_every_batch_valid(tools: Tools, written: Store) -> None:
     assert len(snapshots) == 2
     out = tools.dump_log(*logs, *snapshots)
     expected = sum(len(wire.split(path.read_bytes())) for path in (*logs, *snapshots))
-    assert "isvalid: false" not in out
     assert len(re.findall(r"^baseOffset: .*isvalid: true", out, re.MULTILINE)) == expected
     bases = [int(base) for base in re.findall(r"^baseOffset: (\d+) ", out, re.MULTILINE)]
     last = written.read(Offset(554), Offset(555), 1)[0]
     assert last.base_offset in bases
     assert out.count("SnapshotHeader") == 2
     assert out.count("SnapshotFooter") == 2
-    assert "Could not decode" not in out
+
+
+@pytest.mark.parametrize("version", EACH_RELEASE_NEWEST_IN_CI)
+@pytest.mark.parametrize("name", [f"{0:020}.log", f"{1:020}-{1:010}.checkpoint"])
+def test_dump_log_fails_for_a_broken_record_and_for_a_wrong_checksum(kafka_tools, written, tmp_path, version, name):
+    def batch_of(value):
+        return wire.encode(RecordBatch(Offset(0), Epoch(1), 1, *wire.seal([value], NOW_MS)))
+
+    def dump(batch):
+        (tmp_path / name).write_bytes(batch)
+        return kafka_tools(version).dump_log(tmp_path / name)
+
+    _, records, _ = wire.split(files(written, "*.checkpoint")[0].read_bytes())
+    record = bytes(next(iter(wire.values(records.body))))
+    intact = batch_of(record)
+    assert '"name":"metadata.version"' in dump(intact)
+
+    with pytest.raises(AssertionError, match=r"rejects 1 .*Error at 0, skipping"):
+        dump(batch_of(record[:-3]))
+    with pytest.raises(AssertionError, match=r"rejects 1 .*isvalid: false"):
+        dump(intact.replace(b"metadata.version", b"metadata.versioN"))

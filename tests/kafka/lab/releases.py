@@ -9,6 +9,7 @@ OLDEST, *BETWEEN, NEWEST = TRIED
 OLDEST_KRAFT = "3.3.2"
 """The oldest release for `yakt roll`. Its brokers cannot run on YAKt."""
 EACH_RELEASE = [OLDEST, *(pytest.param(release, marks=BEFORE_RELEASE) for release in BETWEEN), NEWEST]
+EACH_RELEASE_NEWEST_IN_CI = [*(pytest.param(release, marks=BEFORE_RELEASE) for release in (OLDEST, *BETWEEN)), NEWEST]
 OLDEST_AND_NEWEST = [pytest.param(OLDEST, marks=BEFORE_RELEASE), NEWEST]
 """CI takes the newest."""
 SHARED = (OLDEST, BETWEEN[0], NEWEST)

@@ -2,6 +2,7 @@
 faster."""
 
 import base64
+import re
 import shutil
 import subprocess
 import threading
@@ -23,6 +24,7 @@ TIMEOUT_OPTIONS = {
     "consumer-groups": ("--timeout", "60000"),
 }
 """Longer timeouts for tools that otherwise give up after seconds, with exit status 0."""
+_DAMAGE = re.compile(r"payload: Error at \d+, skipping|isvalid: false")
 _SOURCE = Path(__file__).with_name("Tools.java")
 
 
@@ -71,8 +73,15 @@ class Tools:
         return result.out
 
     def dump_log(self, *files: Path) -> str:
-        """The output of `kafka-dump-log.sh --cluster-metadata-decoder` for these files."""
-        return self("dump-log", "--cluster-metadata-decoder", "--files", ",".join(map(str, files)))
+        """The output of `kafka-dump-log.sh --cluster-metadata-decoder` for these files.
+
+        Raises AssertionError for a record that Kafka cannot decode, or a batch with a wrong checksum. The tool itself
+        exits with status 0 in both cases.
+        """
+        dumped = self("dump-log", "--cluster-metadata-decoder", "--files", ",".join(map(str, files)))
+        damaged = [line for line in dumped.splitlines() if _DAMAGE.search(line)]
+        assert not damaged, f"Kafka {self.release.version} rejects {len(damaged)} records or batches: {damaged[:3]}"
+        return dumped
 
     def metadata_shell(self, file: Path, *command: str, wanted: str) -> str:
         """Run a command of `kafka-metadata-shell.sh` on a snapshot or log file until its output contains `wanted`.

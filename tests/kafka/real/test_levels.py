@@ -25,9 +25,6 @@ def dump(cluster: KafkaCluster) -> tuple[str, str]:
         for path in (node.config.node.data / LOG).glob(f"{made['id']}.checkpoint")
     ]
     dumped = [cluster.tools().dump_log(path) for path in (max(snapshot.parent.glob("*.log")), snapshot)]
-    for text in dumped:
-        assert "isvalid: false" not in text
-        assert "Could not decode" not in text
     return dumped[0], dumped[1]
 
 
