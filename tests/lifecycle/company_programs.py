@@ -28,13 +28,14 @@ _SINK = {"connector.class": "FileStreamSink", "file": "/home/operator/orders.txt
 
 
 @contextmanager
-def _running(host, unit, command):
+def running_authorized(host, unit, command):
     host.sudo(f"systemd-run --collect --unit {unit} --uid operator --working-directory /home/operator {command}")
     try:
         yield
     finally:
         host.sudo(f"systemctl stop {unit}", check=False)
-    assert re.findall(".*AuthorizationException.*", host.journal(unit)) == []
+    denials = re.findall(".*AuthorizationException.*", host.journal(unit))
+    assert not denials, f"{unit} lacks an ACL: {denials[:3]}"
 
 
 def _acknowledged(cluster):
@@ -62,13 +63,13 @@ def run_connect(cluster):
     lines = [str(number) for number in range(2 * _LINES)]
     worker = "connect-distributed.sh worker.properties"
     host.run(f"seq 0 {_LINES - 1} > lines.txt; touch orders.txt")
-    with _running(host, "connect", worker):
+    with running_authorized(host, "connect", worker):
         _add_connector(host, "lines", _SOURCE)
         _wait_for_records(cluster, "connect", _SOURCE["topic"], lines[:_LINES])
         host.sudo("systemctl kill --signal KILL connect")
 
     host.run(f"seq {_LINES} {2 * _LINES - 1} >> lines.txt")
-    with _running(host, "connect", worker):
+    with running_authorized(host, "connect", worker):
         _add_connector(host, "orders", _SINK)
         assert _wait_for_records(cluster, "connect", _SOURCE["topic"], lines) == lines
         orders = _acknowledged(cluster)
@@ -108,7 +109,7 @@ def run_mirror_maker(cluster):
 
     copy = f"old.{application.TOPIC}"
     cluster.ask(f"acl add topic/{copy} --principal User:CN=shop --operation READ")
-    with _running(host, "mirror", "connect-mirror-maker.sh mirror.properties"):
+    with running_authorized(host, "mirror", "connect-mirror-maker.sh mirror.properties"):
         _wait_for_records(cluster, "shop", copy, _acknowledged(cluster))
 
 
@@ -122,7 +123,7 @@ def run_registry(cluster):
     options += ["-Dapicurio.storage.kind=kafkasql", "-Dapicurio.kafkasql.bootstrap.servers=b1:9092"]
     java = f"{_java_for_registry()} -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
 
-    with _running(host, "registry", f"{java} {' '.join(options)} -jar {registry.find_registry()}"):
+    with running_authorized(host, "registry", f"{java} {' '.join(options)} -jar {registry.find_registry()}"):
         url = "localhost:8080/apis/ccompat/v7/subjects/orders-value/versions"
         assert "id" in json.loads(_send(host, "POST", url, {"schema": '"string"'}))
 

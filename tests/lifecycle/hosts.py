@@ -94,6 +94,9 @@ class Host:
     def journal(self, unit):
         return self.sudo(f"journalctl --sync; journalctl --output cat --unit {unit}")
 
+    def has_timed_out(self, unit):
+        return "timeout" in self.sudo(f"systemctl show --property=Result {unit}")
+
     def add_user(self, name):
         self.sudo(f"id {name} || useradd --system --user-group {name}")
 

@@ -148,7 +148,7 @@ def stop_and_start(cluster):
     cluster.hosts["shop"].sudo("systemctl stop shop")
     for host in BROKERS:
         operator.type("sudo systemctl stop kafka", host)
-        assert "timeout" not in cluster.hosts[host].sudo("systemctl show --property=Result kafka")
+        assert not cluster.hosts[host].has_timed_out("kafka")
     for host in cluster.nodes:
         operator.type("sudo systemctl stop yakt", host)
 

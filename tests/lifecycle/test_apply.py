@@ -94,6 +94,7 @@ def check_switch_outlives_the_command(cluster):
     )
     with subprocess.Popen(cluster.admin.command(f"echo $$ > pid; exec {APPLY}"), stdin=subprocess.DEVNULL):
         eventually(lambda: "stop-post" in host.sudo("systemctl show -p SubState yakt"), within_s=WAIT_S, pause_s=0.5)
+        assert "stage-" in host.sudo("ls /run/yakt-apply")
         cluster.admin.run("kill -9 $(cat pid /proc/$(cat pid)/task/*/children)")
     host.sudo("touch /mnt/go")
     assert restarted(cluster.operator.apply()) == []
@@ -226,7 +227,13 @@ def test_hosts_without_an_index_install_the_wheels_of_the_dependencies(hosts, ne
     cluster.operator.apply(option)
     assert new_wheel.version in cluster.ask("hello")
     assert len(node.run("ls -d /opt/yakt-*").split()) == 1  # The failed installation is gone.
-    assert software.DEAD_INDEX not in re.sub("Ignoring indexes: .*", "", node.sudo("cat /var/tmp/pip.log"))
+
+    def has_asked_the_index():
+        return software.DEAD_INDEX in re.sub("Ignoring indexes: .*", "", node.sudo("cat /var/tmp/pip.log"))
+
+    assert not has_asked_the_index()
+    node.sudo("/opt/yakt-*/bin/python -m pip download --retries 0 trio", check=False)
+    assert has_asked_the_index()
 
 
 def test_a_voter_whose_directory_is_a_mount_point_is_replaced_after_moving_its_contents(hosts, new_wheel):

@@ -7,7 +7,9 @@ import pytest
 
 from tests.kafka.lab.releases import NEWEST
 from tests.lifecycle import software
+from tests.lifecycle.company_programs import running_authorized
 from tests.lifecycle.hosts import running_hosts
+from tests.support.polling import eventually
 from yakt import __version__
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
@@ -39,3 +41,20 @@ def test_a_failed_test_leaves_no_process_and_no_cgroup(tmp_path_factory):
         raise InterruptedError
     assert pids
     assert [path for path in (*cgroups, *(Path("/proc", pid) for pid in pids)) if path.exists()] == []
+
+
+@pytest.mark.before_release
+def test_a_stop_that_times_out_is_noticed(hosts):
+    host = hosts["b1"]
+    host.sudo("systemd-run --unit stuck -p KillSignal=SIGCONT -p TimeoutStopSec=100ms sleep infinity")
+    assert not host.has_timed_out("stuck")
+    host.sudo("systemctl stop stuck")
+    assert host.has_timed_out("stuck")
+
+
+@pytest.mark.before_release
+def test_a_denial_is_found_in_the_journal_after_its_unit_is_gone(hosts):
+    host = hosts["shop"]
+    host.run("cat > denied.sh", input="echo TopicAuthorizationException >&2; echo running; exec sleep infinity\n")
+    with pytest.raises(AssertionError, match="denied lacks an ACL"), running_authorized(host, "denied", "sh denied.sh"):
+        eventually(lambda: "running" in host.journal("denied"))

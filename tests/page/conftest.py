@@ -31,9 +31,14 @@ def browser() -> "Iterator[api.Browser]":
 
 
 @pytest.fixture
-def show(browser: Any) -> "Iterator[Callable[..., Any]]":
+def complaints() -> list[str]:
+    """The uncaught errors and the violations of the content security policy in the pages of `show`."""
+    return []
+
+
+@pytest.fixture
+def show(browser: Any, complaints: list[str]) -> "Iterator[Callable[..., Any]]":
     """Open the page of a node; whatever the browser complains of fails the test."""
-    complaints: list[str] = []
     contexts = []
 
     def open_page(node: Any, path: str = "/", **more: Any) -> Any:

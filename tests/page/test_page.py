@@ -264,6 +264,18 @@ def test_what_a_screen_reader_is_told(cluster: Nodes, show: Any) -> None:
     expect(page.locator("#feed [aria-live]")).to_have_count(0)
 
 
+def test_the_harness_notices_a_violated_policy_and_an_uncaught_error(cluster, show, complaints):
+    page = show(cluster[0])
+    with page.expect_event("pageerror"):
+        page.evaluate("setTimeout(() => { throw new Error('deliberate') })")
+    with page.expect_console_message(lambda said: "inline" in said.text):
+        page.evaluate("document.body.setAttribute('style', 'color: red')")
+    error, violation = complaints
+    assert "deliberate" in error
+    assert "inline style" in violation
+    complaints.clear()
+
+
 def test_hostile_names_are_text(cluster: Nodes, show: Any) -> None:
     reversing = r"\u202egnp"  # the rest of the sentence was shown from right to left
     rack = quoted(HOSTILE + reversing)

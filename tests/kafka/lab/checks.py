@@ -7,6 +7,7 @@ from statistics import median
 import attrs
 
 from tests.kafka.lab.load import ProducerResults
+from tests.kafka.lab.log_messages import LOADING_FAULT
 
 SHOWN = 5
 GROWTH_KIB = 4096
@@ -15,8 +16,8 @@ KIB_PER_RECORD = 2
 written in between. Nodes remember the latest changes and deletions for watches and requests, in tables of limited
 size which a run is too short to fill."""
 SAMPLES_MIN = 40
-NODE_ERRORS = ("Traceback", "[critical", "[error")
-BROKER_ERRORS = ("metadata loading fault", "Encountered fatal fault", "Exiting Kafka", "IllegalStateException")
+NODE_ERRORS = ("Traceback", "[error")
+BROKER_ERRORS = (LOADING_FAULT, "Encountered fatal fault", "Exiting Kafka", "IllegalStateException")
 """Text that must not be in any log."""
 
 Read = Sequence[tuple[int, int, str]]

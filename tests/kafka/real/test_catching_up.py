@@ -8,7 +8,9 @@ import attrs
 import pytest
 import trio
 
+from tests.kafka.lab.checks import check_words
 from tests.kafka.lab.cluster import ask, running_cluster
+from tests.kafka.lab.log_messages import ERROR, TIMEOUTS
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.lab.trimming import fill_until_trimmed, with_small_log
 from yakt.client.trio_client import open_client
@@ -90,7 +92,7 @@ def test_a_broker_waits_for_its_place(kafka_tools, version, needs_snapshot, tmp_
         cluster.call(keep_broker_waiting, cluster, cluster.leader())
         cluster.call(cluster.processes.wait_serving, 11)
         cluster.wait("BROKER SHOW 11", lambda rows: rows[0]["fenced"] is False)
-        assert " ERROR " not in cluster.broker(11).log_path.read_text()
+        assert ERROR not in cluster.broker(11).log_path.read_text()
 
 
 async def start_behind_slow_brokers(cluster, leader):
@@ -116,7 +118,7 @@ def test_a_broker_with_only_bootstrap_servers_starts_while_slow_brokers_hold_all
         broker.voters, broker.more = (), {**broker.more, "controller.quorum.bootstrap.servers": cluster.controllers}
         cluster.call(start_behind_slow_brokers, cluster, cluster.leader())
         cluster.wait("BROKER SHOW 11", lambda rows: rows[0]["fenced"] is False)
-        assert " ERROR " not in broker.log_path.read_text()
+        assert ERROR not in broker.log_path.read_text()
 
 
 async def stay_behind(address, broker_id, epoch, task_status):
@@ -159,4 +161,4 @@ def test_a_broker_that_is_behind_in_a_crowd_does_not_disconnect(kafka_tools, ver
         broker.more = {**broker.more, "broker.heartbeat.interval.ms": "2000", "broker.session.timeout.ms": "9000"}
         cluster.call(start_beside_brokers_that_are_behind, cluster, cluster.leader())
         log = broker.log_path.read_text()
-        assert not re.findall(r".*(?:due to request timeout|Cancelled in-flight BROKER_HEARTBEAT| ERROR ).*", log)
+        assert not check_words(broker.name, log, (*TIMEOUTS, ERROR))

@@ -9,14 +9,13 @@ import pexpect
 import pytest
 
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
+from tests.kafka.lab.log_messages import BAD_CLIENTS
 from yakt.lab.dev.releases import TRIED
 from yakt.lab.dev.secure import simulated_certificate
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-ABOUT_CLIENTS = re.compile(
-    r"Failed authentication|handshake|Unexpected error from|Closing socket|Error while accepting"
-)
+ABOUT_CLIENTS = re.compile("|".join(BAD_CLIENTS))
 
 
 def detecting(config):

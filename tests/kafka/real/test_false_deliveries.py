@@ -9,6 +9,7 @@ import trio
 from confluent_kafka import Producer
 
 from tests.kafka.lab.load import read_all
+from tests.kafka.lab.log_messages import TOO_FEW_REPLICAS
 from tests.kafka.lab.one_controller import START_S, brokers_on, create_topic, in_thread, wait_for_isr
 from tests.kafka.lab.releases import NEWEST
 from tests.support.polling import until
@@ -61,7 +62,7 @@ async def test_a_producers_first_batch_is_lost_unless_only_one_request_is_in_fli
                 writer.send(topic, value)
         await trio.sleep(SEND_S)
         servers.start(11)
-        await until(leader.log_path.read_text, lambda log: log.count("NotEnoughReplicasException") >= len(writers))
+        await until(leader.log_path.read_text, lambda log: log.count(TOO_FEW_REPLICAS) >= len(writers))
         servers.start(13)
         await wait_for_isr(leader, "orders", [11, 13])
         servers.start(12)

@@ -10,6 +10,7 @@ import pytest
 import trio
 
 from tests.kafka.lab.kafka_controller import KafkaController
+from tests.kafka.lab.log_messages import LOADING_FAULT
 from tests.kafka.lab.tools import Tools
 from tests.kafka.real.kafka_quorum import INITIAL, STANDALONE, START_S, VOTERS, KafkaQuorum
 from yakt import cli
@@ -150,7 +151,7 @@ async def test_a_cluster_moves_to_yakt_and_back(
         _check_files(config, epoch)
     log = broker.log_path.read_text()
     assert log.count("Kafka Server started") == 1
-    assert "metadata loading fault" not in log
+    assert LOADING_FAULT not in log
 
 
 async def _use(client: Client) -> int:

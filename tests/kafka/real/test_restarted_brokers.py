@@ -8,6 +8,7 @@ from confluent_kafka import KafkaError, KafkaException, Producer, admin
 
 from tests.kafka.lab.cluster import WAIT_S
 from tests.kafka.lab.kafka_controller import KafkaController
+from tests.kafka.lab.log_messages import FAULT
 from tests.kafka.lab.one_controller import START_S, brokers_on, in_thread
 from tests.kafka.lab.records import RECORDS, Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
@@ -261,7 +262,7 @@ async def test_kafkas_controller_and_an_older_node_replay_the_extra_records(kafk
             assert operator.config("orders", "retention.ms") == "604800000"
         finally:
             trio.from_thread.run_sync(processes.kill_all, [controller])
-        assert " fault" not in controller.log_path.read_text()
+        assert FAULT not in controller.log_path.read_text()
 
     await operate(scenario, "yakt", tools, tmp_path)
 

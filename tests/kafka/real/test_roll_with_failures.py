@@ -4,6 +4,7 @@ import attrs
 import pytest
 
 from tests.kafka.lab.cluster import running_cluster
+from tests.kafka.lab.log_messages import TOO_FEW_REPLICAS
 from tests.kafka.lab.releases import SHARED
 from tests.kafka.real.secure_cluster import User, for_known_users, secure_broker
 from tests.kafka.real.secure_writes import MECHANISM, PARTITIONS, add_users, checked_writes
@@ -104,7 +105,7 @@ def test_a_roll_waits_for_a_repairing_node_and_a_crashed_broker_and_no_record_is
         assert (sorted(restarted), rolls.file.exists()) == ([*NODES, *BROKERS], False)
 
     for broker in map(cluster.broker, BROKERS):
-        assert "NotEnoughReplicasException" not in broker.log_path.read_text()
+        assert TOO_FEW_REPLICAS not in broker.log_path.read_text()
         # A controlled shutdown and a restart of the active controller close connections too, but are no crashes.
         reasons = [row.pairs.get("reason") for row in cluster.ask(f"HISTORY broker/{broker.id}").rows]
         assert reasons.count(f"the process of broker {broker.id} ended") == (1 if broker.id == 13 else 0), reasons

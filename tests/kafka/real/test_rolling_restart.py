@@ -11,6 +11,7 @@ import trio
 
 from tests.kafka.lab.combined import CLUSTER_ID, combined_servers
 from tests.kafka.lab.kafka_controller import KafkaController
+from tests.kafka.lab.log_messages import TOO_FEW_REPLICAS
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.ops.roll.rolls import Rolls
 from tests.support.follower import following
@@ -140,7 +141,7 @@ async def roll_under_writes(directory, servers, nursery, bootstrap, *options):
     assert (writer.errors, len(writer.acknowledged)) == ([], writer.sent)
     assert not await trio.to_thread.run_sync(read_back, bootstrap, writer.acknowledged)
     for server in servers:
-        assert "NotEnoughReplicasException" not in server.log_path.read_text()
+        assert TOO_FEW_REPLICAS not in server.log_path.read_text()
     print(writer.sent, "records were written and read back")
     return rolls.values("round", "ids")
 

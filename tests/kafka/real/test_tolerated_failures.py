@@ -13,6 +13,7 @@ import pytest
 import trio
 
 from tests.kafka.lab.cluster import running_cluster
+from tests.kafka.lab.log_messages import COMPLAINTS
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.support import bad_machine, failing_disk, held_repair
 from tests.support.bad_days import ask_until, health, logged, roles, set_fault
@@ -23,8 +24,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 BROKERS = (11, 12)
 SESSION_S = 9
-COMPLAINT = re.compile(r" ERROR |Client requested disconnect|Completed transition")
-"""What a broker logs for an unexpected response, for NOT_CONTROLLER, and for a new leader or epoch."""
+COMPLAINT = re.compile("|".join(COMPLAINTS))
 COMPLAINTS_MAX = 100
 
 

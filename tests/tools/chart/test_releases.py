@@ -26,6 +26,7 @@ SECURE = {
     "backup": {"schedule": "17 3 * * *", "claimName": "backups", "secretName": "yakt-admin", "keep": 1},
 }
 WAIT = "timeout=120000"
+VIOLATION = "violate"
 
 
 @pytest.fixture(scope="module")
@@ -46,7 +47,7 @@ class Release:
         print(f"$ helm upgrade --install {json.dumps(values)}")
         self.values |= {"minReadySeconds": 0, **values}
         words = "upgrade", "--install", "--disable-openapi-validation", "--namespace", self.kubelet.namespace, "yakt"
-        assert "violate" not in helm(self.kubelet.plane.home, *words, values=self.values).stderr
+        assert VIOLATION not in helm(self.kubelet.plane.home, *words, values=self.values).stderr
 
     def pod(self, node: int) -> Pod:
         return self.kubelet.pods[f"yakt-{node}"]
@@ -116,6 +117,14 @@ def test_the_api_server_accepts_all_objects_at_the_restricted_level(plane: Contr
     assert apply({**SECURE, **COMPANY}, 0).count("created (server dry run)") == 9
     assert apply({"networkPolicy": {"enabled": True}, "service": {"type": "NodePort"}}, 0).count("created") == 6
     assert 'would violate PodSecurity "restricted' in apply({"podSecurityContext": {"runAsNonRoot": False}}, 1)
+
+
+@pytest.mark.before_release
+def test_helm_prints_the_warning_about_a_pod_that_is_not_restricted(plane: ControlPlane) -> None:
+    """`Release.upgrade` relies on this."""
+    plane.make_namespace("warned")
+    words = "upgrade", "--install", "--disable-openapi-validation", "--namespace=warned", "yakt"
+    assert VIOLATION in helm(plane.home, *words, values={"podSecurityContext": {"runAsNonRoot": False}}).stderr
 
 
 @pytest.mark.parametrize(("alias", "options"), [("", ()), ("", ("--reuse-values",)), ("east", ())])
