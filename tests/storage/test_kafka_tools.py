@@ -71,6 +71,7 @@ def test_dump_log_finds_every_batch_valid(tools: Tools, written: Store) -> None:
     bases = [int(base) for base in re.findall(r"^baseOffset: (\d+) ", out, re.MULTILINE)]
     last = written.read(Offset(554), Offset(555), 1)[0]
     assert last.base_offset in bases
+    assert out.count("compresscodec: none") == expected
     assert out.count("SnapshotHeader") == 2
     assert out.count("SnapshotFooter") == 2
 
