@@ -58,7 +58,9 @@ hypothesis.settings.load_profile("yakt")
 
 _WITHOUT_FORKS = (
     "tests/bench/",
-    "tests/cluster/test_cluster.py",
+    "tests/cluster/test_cluster.py::test_a_directory_in_use",
+    "tests/cluster/test_cluster.py::test_a_majority_goes_on_after_the_death_of_the_others[3-1]",
+    "tests/cluster/test_cluster.py::test_after_sigterm",
     "tests/faults/",
     "tests/lab/bench/",
     "tests/lab/dev/",

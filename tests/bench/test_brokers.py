@@ -10,6 +10,15 @@ import pytest
 from tests.bench import brokers
 from tests.bench.brokers import Cell
 from tests.bench.quorums import LoadError
+from tests.support.go import QUICK_BUILD, build_go
+
+
+@pytest.fixture
+def unoptimized_load(tmp_path, monkeypatch):
+    """The benchmark's own build then finds all packages in Go's cache."""
+    build_go(Path(__file__).with_name("fleet"), tmp_path / "fleet")
+    for name, value in QUICK_BUILD.items():
+        monkeypatch.setenv(name, value)
 
 
 def run(directory: Path, *words: str) -> dict:
@@ -23,6 +32,7 @@ def run(directory: Path, *words: str) -> dict:
 @pytest.mark.external
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
+@pytest.mark.usefixtures("unoptimized_load")
 def test_a_cell_is_measured_in_the_secured_configuration(tmp_path: Path) -> None:
     measured = run(tmp_path, "--secured", "--cells", "5x2@10,3x1f", "--rounds", "1")
     [forwarded] = measured["3x1f"]["yakt"]

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import attrs
 
+from tests.kafka.lab.releases import OLDEST_KRAFT
 from tests.kafka.lab.tools import running_tools
 from tests.support.polling import eventually
 from tests.support.sockets import free_ports
@@ -104,7 +105,8 @@ def _list_classes(release, scratch):
                 eventually(log.read_text, lambda text: "Kafka Server started" in text)
                 tools("topics", *topic, "--create")
                 tools("console-producer", *topic, stdin="hello\n")
-                tools("console-consumer", *topic, "--from-beginning", "--max-messages", "1")
+                if release.version != OLDEST_KRAFT:  # Its consumer is in another package.
+                    tools("console-consumer", *topic, "--from-beginning", "--max-messages", "1")
                 tools("topics", *topic, "--describe")
                 tools("configs", *topic, "--describe")
             finally:

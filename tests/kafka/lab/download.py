@@ -10,7 +10,7 @@ from yakt.lab.dev.releases import DEFAULT, TRIED, cached_release, find_release
 if __name__ == "__main__":
     for version in TRIED:
         with_class_data(find_release(version, print))
-    cached_release(OLDEST_KRAFT, print)
+    with_class_data(cached_release(OLDEST_KRAFT, print))
     find_streams(find_release(DEFAULT, print))
     find_registry()
     find_jars(DEFAULT)

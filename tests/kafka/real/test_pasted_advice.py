@@ -9,6 +9,7 @@ import pytest
 from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.kafka_only import BROKERS, KafkaOnly
 from tests.kafka.lab.records import RECORDS, Records, segments_of
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST_KRAFT
@@ -135,7 +136,10 @@ def operator(kafka_tools, tmp_path, version, levels):
     with ExitStack() as stack:
         tools = kafka_tools(version if version in TRIED else NEWEST)  # This skips the test without Java or Maven.
         if version not in TRIED:
-            tools = stack.enter_context(running_tools(cached_release(version, print)))
+            release = cached_release(version, print)
+            if version == OLDEST_KRAFT:
+                release = with_class_data(release)
+            tools = stack.enter_context(running_tools(release))
         yield Operator(KafkaOnly(tools, tmp_path, levels, PROPERTIES))
 
 

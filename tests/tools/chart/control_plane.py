@@ -51,6 +51,7 @@ def helm(
     `values` can also be the text of a file.
     """
     environment = ("env", "-i", f"PATH={os.environ['PATH']}", f"HOME={home}", f"KUBECONFIG={home}/kubeconfig")
+    environment += ("GOGC=off",)  # Helm ends too soon to need its garbage collector.
     text = values if isinstance(values, str) else json.dumps(values)
     return run(*environment, "helm", *words, chart, "--values", "-", text=text, status=status)
 

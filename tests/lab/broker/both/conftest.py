@@ -1,7 +1,5 @@
 """Every test in this directory runs on simulated brokers and on those of Kafka 4.3.1."""
 
-import shutil
-import subprocess
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,6 +10,7 @@ import pytest
 from tests.kafka.lab.cluster import running_cluster
 from tests.lab.broker.stage import BROKERS, RealStage, SimulatedStage, Stage
 from tests.lab.broker.wire import WAIT_S, Wire
+from tests.support.go import build_go
 from yakt.config.settings import Config
 from yakt.testing import KafkaCluster
 
@@ -93,10 +92,4 @@ def leader(stage: Stage) -> Iterator[Wire]:
 @pytest.fixture(scope="session")
 def franz(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The program in ../franz."""
-    if shutil.which("go") is None:
-        pytest.skip("go is not installed")
-    program = tmp_path_factory.mktemp("franz") / "franz"
-    subprocess.run(
-        ["go", "build", "-buildvcs=false", "-o", program], cwd=Path(__file__).parents[1] / "franz", check=True
-    )
-    return program
+    return build_go(Path(__file__).parents[1] / "franz", tmp_path_factory.mktemp("franz") / "franz")
