@@ -288,7 +288,7 @@ def test_hostile_names_are_text(cluster: Nodes, show: Any) -> None:
     cluster.leader().lines("BROKER UNREGISTER 13")
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
+@pytest.mark.parametrize("scheme", [pytest.param("light", marks=pytest.mark.before_release), "dark"])
 def test_a_theme_is_the_systems_until_one_is_chosen(cluster: Nodes, show: Any, scheme: str) -> None:
     page = show(cluster[0], color_scheme=scheme)
 
@@ -303,7 +303,7 @@ def test_a_theme_is_the_systems_until_one_is_chosen(cluster: Nodes, show: Any, s
     assert ground() == "rgb(17, 19, 23)"
 
 
-@pytest.mark.parametrize("width", [390, 900, 1600])
+@pytest.mark.parametrize("width", [390, pytest.param(900, marks=pytest.mark.before_release), 1600])
 def test_nothing_sticks_out(cluster: Nodes, show: Any, width: int) -> None:
     page = show(cluster[0], viewport={"width": width, "height": 900})
     expect(page.locator("#brokers tbody tr")).to_have_count(2)

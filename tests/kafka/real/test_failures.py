@@ -60,6 +60,7 @@ def test_every_acknowledged_record_is_consumed_once(cluster: KafkaCluster, tmp_p
     assert [line.split()[5] for line in described.splitlines() if line.startswith("witnesses")] == ["0"] * 3
 
 
+@BEFORE_RELEASE
 @pytest.mark.parametrize(("broker_id", "version"), EACH_BROKER)
 def test_an_isr_shrinks_and_grows_again(cluster: KafkaCluster, broker_id: int, version: str) -> None:
     """The leader, of each release, is killed and fenced, and returns to the ISR when it is restarted."""

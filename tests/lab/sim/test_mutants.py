@@ -13,19 +13,14 @@ CLASSIC_IN_CI = (
     "a-late-pre-vote-counts-as-a-vote",
     "an-old-answer-confirms-a-read",
 )
-SLOW_TO_FIND = ("M04-", "M06-", "M28-", "M52-", "M53-", "M71-", "M72-", "M77-", "M83-", "M91-")
+SHAPED_IN_CI = ("M01-", "M07-", "M08-", "M10-", "M13-", "M22-", "M27-", "M30-", "M56-", "M70-", "M90-")
+"""These cover elections, replication, commits, changes of voters, hanging disks, restores and the bootstrap."""
 OF_RULES = frozenset({"S33", "S34", "S35", "S36", "S37"})
 """These checks fail as soon as a rule is broken, and so end a run before the harm that another check is meant for."""
 
 
 def as_parameter(mutant, runs_in_ci):
     return pytest.param(mutant, id=mutant.name, marks=() if runs_in_ci else pytest.mark.before_release)
-
-
-def is_in_ci(mutant):
-    """CI tries the first bug for each set of checks, unless that bug is slow to find."""
-    first = next(other for other in SHAPED if other.checks == mutant.checks)
-    return mutant is first and not mutant.name.startswith(SLOW_TO_FIND)
 
 
 def test_each_edit_still_fits():
@@ -42,7 +37,7 @@ def test_ordinary_seeds_find_a_classic_bug_twice(mutant):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mutant", [as_parameter(mutant, is_in_ci(mutant)) for mutant in SHAPED])
+@pytest.mark.parametrize("mutant", [as_parameter(mutant, mutant.name.startswith(SHAPED_IN_CI)) for mutant in SHAPED])
 def test_a_bug_is_found(mutant):
     """The check that the bug is meant for must fail, and the same seeds must pass on the unchanged code."""
     draw = "draw_for_bootstrap" if mutant.is_about_bootstrap else "draw_for_one_site"

@@ -106,8 +106,8 @@ def run_with_faults(world, directory, chance):
     "seeds",
     [
         range(3),
-        pytest.param(range(3, 50), marks=pytest.mark.slow),
-        pytest.param(range(50, 600), marks=pytest.mark.before_release),
+        pytest.param(range(3, 20), marks=pytest.mark.slow),
+        pytest.param(range(20, 600), marks=pytest.mark.before_release),
     ],
     ids=str,
 )

@@ -127,7 +127,10 @@ def test_helm_prints_the_warning_about_a_pod_that_is_not_restricted(plane: Contr
     assert VIOLATION in helm(plane.home, *words, values={"podSecurityContext": {"runAsNonRoot": False}}).stderr
 
 
-@pytest.mark.parametrize(("alias", "options"), [("", ()), ("", ("--reuse-values",)), ("east", ())])
+@pytest.mark.parametrize(
+    ("alias", "options"),
+    [pytest.param("", (), marks=pytest.mark.before_release), ("", ("--reuse-values",)), ("east", ())],
+)
 def test_an_upgrade_from_chart_0_2_keeps_names_volumes_and_the_id(
     plane: ControlPlane, tmp_path: Path, alias: str, options: tuple[str, ...]
 ) -> None:
@@ -166,7 +169,7 @@ def test_an_upgrade_from_chart_0_2_keeps_names_volumes_and_the_id(
         assert [one["metadata"]["name"] for one in listed("statefulsets", "apis/apps")] == ["prod-west", "prod-yakt"]
 
 
-@pytest.mark.parametrize("server_side", ["true", "false"])
+@pytest.mark.parametrize("server_side", ["true", pytest.param("false", marks=pytest.mark.before_release)])
 def test_company_values_can_be_turned_on_and_off_after_an_upgrade_and_the_volumes_stay(
     plane: ControlPlane, tmp_path: Path, server_side: str
 ) -> None:

@@ -19,6 +19,7 @@ from tests.lab.broker.clients import Client, Mode
 from tests.lab.broker.records import encoded
 from tests.lab.broker.stage import BROKERS, Stage
 from tests.lab.broker.wire import WAIT_S
+from tests.selection import IS_CI
 from tests.support.polling import eventually
 from yakt.kafka.error_codes import ErrorCode
 
@@ -273,15 +274,33 @@ EXPECTED = {
     coordinator_moves: A + B,
 }
 """What consumers read in each scenario."""
+WITH_JAVA_IN_CI = (leader_killed, coordinator_moves)
+"""Kafka's tools start two or three JVMs for each scenario, which cost more than all other clients together."""
+
+
+def is_in_ci(scenario, client):
+    return client != "kafka-tools" or scenario in WITH_JAVA_IN_CI
+
+
+def cases():
+    for scenario, client in itertools.product(EXPECTED, CLIENTS):
+        marks = () if is_in_ci(scenario, client) else pytest.mark.before_release
+        yield pytest.param(scenario, client, id=f"{scenario.__name__}-{client}", marks=marks)
 
 
 @pytest.fixture(scope="module")
-def played(stage: Stage, available: Mapping[str, Client | BaseException]) -> Iterator[Callable[..., Play]]:
+def played(
+    pytestconfig: pytest.Config, stage: Stage, available: Mapping[str, Client | BaseException]
+) -> Iterator[Callable[..., Play]]:
     """Plays a scenario when it is first asked for."""
-    cast = {name: client for name, client in available.items() if isinstance(client, Client)}
+    is_ordinary_ci = IS_CI and pytestconfig.option.before_release is None
+    installed = {name: client for name, client in available.items() if isinstance(client, Client)}
     outcomes: dict[object, Future[Play]] = {}
 
     def perform(scenario: Callable[[Play], None]) -> Play:
+        cast = installed
+        if is_ordinary_ci:
+            cast = {name: client for name, client in installed.items() if is_in_ci(scenario, name)}
         stage.start(*stage.down)
         with ThreadPoolExecutor(2 * len(cast)) as threads:
             play = Play(stage, scenario.__name__, cast, threads)
@@ -303,8 +322,7 @@ def played(stage: Stage, available: Mapping[str, Client | BaseException]) -> Ite
     stage.start(*stage.down)
 
 
-@pytest.mark.parametrize("client", CLIENTS)
-@pytest.mark.parametrize("scenario", EXPECTED, ids=lambda scenario: scenario.__name__)
+@pytest.mark.parametrize(("scenario", "client"), list(cases()))
 def test_outcome(
     played: Callable[..., Play],
     available: Mapping[str, Client | BaseException],
