@@ -147,6 +147,7 @@ def test_an_old_python_is_refused_in_one_line(clone: Path, tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("script", ["yakt", "yakt-shell", "test", "pip"])
+@pytest.mark.slow_variants
 def test_a_script_finds_its_checkout_through_links_without_gnu_programs(clone, tmp_path, script):
     programs = tmp_path / "programs"
     programs.mkdir()

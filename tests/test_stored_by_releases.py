@@ -74,7 +74,7 @@ async def test_a_cluster_starts_on_the_directories(expected: dict[str, Any], tmp
         assert (await ask(cluster.node(2), "AUTH user2 password=other"))[1].kind == "err"
 
 
-@pytest.mark.slow_variants(quick=2)
+@pytest.mark.slow_variants
 @pytest.mark.processes
 async def test_a_node_is_restored_from_the_backup(expected: dict[str, Any], tmp_path: Path) -> None:
     [backup] = (tmp_path / "backup").iterdir()

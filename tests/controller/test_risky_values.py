@@ -88,6 +88,7 @@ def test_the_warning_for_a_topic_without_partitions_says_how_to_add_one(cluster)
         ("broker/", "of.a.plugin", " 1", " 1"),
     ],
 )
+@pytest.mark.slow_variants
 def test_numbers_and_booleans_are_stored_without_spaces_and_text_as_it_is(cluster, entity, key, given, stored):
     resource = Entity(*entity.split("/"))
     commands = [c.AlterConfigs(resource, (c.ConfigChange(key, "set", given),), is_forwarded=True)]

@@ -201,6 +201,7 @@ def test_a_slow_broker_is_judged_even_if_another_was_stopped_before():
 
 
 @pytest.mark.parametrize("down_ids", [(12,), BROKER_IDS])
+@pytest.mark.slow_variants
 def test_an_override_that_brokers_have_always_had_stops_nothing(down_ids):
     world, directory = renewed(override_ms=DAY_MS)
     crash(world, down_ids)
@@ -280,6 +281,7 @@ def test_a_shortening_after_a_power_cut_fails_the_run_but_stops_no_broker():
 
 
 @pytest.mark.parametrize("is_started_by_hand", [False, True])
+@pytest.mark.slow_variants
 def test_a_known_shortening_does_not_reach_the_last_complete_replicas(is_started_by_hand):
     world, directory = held()
     if is_started_by_hand:
@@ -345,6 +347,7 @@ def test_the_loss_of_an_override_that_kept_more_than_the_file_is_a_hidden_shorte
 
 @pytest.mark.parametrize("has_restarts", [False, True])
 @pytest.mark.parametrize("failure", ["typo", "override"])
+@pytest.mark.slow
 def test_a_failed_run_does_not_object_to_a_later_shortening_from_another_copy(failure, has_restarts):
     world, directory = renewed()
     if failure == "typo":
@@ -369,6 +372,7 @@ def test_a_value_that_another_copy_has_accepted_gets_one_warning():
 
 
 @pytest.mark.parametrize("broker_id", [11, 13])
+@pytest.mark.slow
 def test_the_advice_for_a_broker_that_is_left_running_leads_to_a_complete_run(broker_id):
     world, directory = renewed()
     unit(world, broker_id).snapshot_ms = DAY_MS
@@ -445,6 +449,7 @@ def test_a_broker_that_returns_to_its_former_host_is_not_taken_for_held():
 
 
 @pytest.mark.parametrize("skip", [[], ["n1"]])
+@pytest.mark.slow_variants
 def test_a_held_broker_blocks_restarts_but_not_the_start_of_another(skip):
     world, directory = held()
     world.override_ms = None

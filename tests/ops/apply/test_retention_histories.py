@@ -91,7 +91,7 @@ class History:
 @pytest.mark.parametrize(
     "seeds",
     [
-        range(4),
+        pytest.param(range(4), marks=pytest.mark.slow),
         pytest.param(range(4, 40), marks=pytest.mark.slow),
         pytest.param(range(40, 1000), marks=pytest.mark.before_release),
     ],

@@ -195,6 +195,7 @@ async def test_a_controller_that_cannot_be_asked_is_not_taken_for_stopped(
         (20, [("", "num.io.threads")], False),
     ],
 )
+@pytest.mark.slow
 def test_a_restore_warns_of_defaults_that_reset_an_old_brokers_retention(
     tmp_path, capsys, supported, stored, is_warned
 ):

@@ -19,6 +19,8 @@ from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.wire import batch as wire
 
+pytestmark = pytest.mark.slow
+
 NEW_ID = b"n" * 16
 UNFITTING = r.RemoveTopicRecord(b"x" * 16)
 UNDECODABLE = b"\x01\x63\x00secret"

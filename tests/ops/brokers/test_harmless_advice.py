@@ -107,6 +107,7 @@ def test_brokers_that_differ_are_cured_singly_and_then_get_the_longest_retention
     assert hours == [("11", 240), ("12", 720), ("", 720), ("11", 720)]
 
 
+@pytest.mark.slow
 def test_no_mix_of_settings_gets_a_command_that_shortens_the_retention_of_an_old_broker():
     choices = {
         HOURS: (-1, 24, 168, 240, 720),

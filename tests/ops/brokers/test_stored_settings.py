@@ -83,12 +83,14 @@ COMPACTED = dict.fromkeys((11, 12, 13), {"cleanup.policy": "compact"})  # noqa: 
         (COMPACTED | {12: COMPACTED[12] | {"delete.retention.ms": "0"}}, None, "0 on broker 12."),
     ],
 )
+@pytest.mark.slow_variants
 async def test_a_lasting_difference_is_reported(stored, controller, words):
     differences, doubts = await Servers(stored, controller).compare()
     assert (len(differences), doubts) == (1, [])
     assert words in findings(differences=differences)[CODE]["consequence"]
 
 
+@pytest.mark.slow
 async def test_many_topics_are_read_in_requests_that_a_node_accepts_and_the_rest_is_a_doubt(monkeypatch):
     monkeypatch.setattr(stored_settings, "SUSPECTS_MAX", 150)
     servers = Servers({12: SHORT}, "ours")
@@ -132,6 +134,7 @@ async def test_nothing_is_compared_in_zookeeper_mode():
 
 
 @pytest.mark.parametrize("leftover", [{}, {"retention.bytes": "1"}])
+@pytest.mark.slow
 async def test_a_config_that_keeps_changing_is_not_reported_and_hides_no_other(leftover):
     chance = random.Random(1)
 

@@ -23,6 +23,8 @@ from yakt.server.moving_in import check_movable
 from yakt.wire import batch as wire
 from yakt.wire.snapshot import SnapshotEncoder
 
+pytestmark = pytest.mark.slow
+
 START = [r.FeatureLevelRecord("metadata.version", 21), broker(11)]
 OLD = r.TopicRecord("orders", b"o" * 16)
 NEW = r.TopicRecord("orders", b"n" * 16)
