@@ -106,7 +106,7 @@ def test_yakt_init_has_the_systemd_unit_and_the_alerts(installed: Path, tmp_path
 def test_the_help_leads_to_every_page_of_the_manual(installed: Path, tmp_path: Path) -> None:
     manual = Path(run(installed / "yakt", "--help", cwd=tmp_path).splitlines()[-1].strip())
     assert manual.is_relative_to(installed.parent)
-    assert set(os.listdir(manual)) == {*os.listdir(ROOT / "docs"), "README.md", "CHANGELOG.md", "LICENSE", "tools"}
+    assert set(os.listdir(manual)) == {*os.listdir(ROOT / "docs"), "project", "CHANGELOG.md", "LICENSE", "tools"}
     for name in ("tools/alerts.yml", "tools/grafana.json"):
         assert (manual / name).read_bytes() == (ROOT / name).read_bytes()
 
@@ -124,7 +124,8 @@ def test_no_installed_page_has_a_dead_link(installed: Path) -> None:
     # The manual loses only its links to the tests, which are not installed.
     for page in (ROOT / "README.md", ROOT / "CHANGELOG.md", *ROOT.glob("docs/*.md")):
         kept = [Path(link).name for link in links_of(page) if "tests/" not in link]
-        assert [Path(link).name for link in links_of(package / "docs" / page.name)] == kept, page
+        directory = "docs/project" if page == ROOT / "README.md" else "docs"
+        assert [Path(link).name for link in links_of(package / directory / page.name)] == kept, page
     assert "(`tests/README.md` in YAKt's repository)" in (package / "docs/contributing.md").read_text()
 
 

@@ -1,7 +1,7 @@
 """The build backend: flit's, except that the wheel also gets the manual, because messages refer to its pages.
 
 flit puts only the package's directory into a wheel. So the wheel is built from a copy that has `docs/` in the package,
-together with the other files that an operator needs: the contents page, the changelog, the alerts and the dashboard.
+together with the other files that an operator needs: the README, the changelog, the alerts and the dashboard.
 
 The pages then lie elsewhere than in a checkout, so their links are rewritten. A link to a file that the wheel does not
 have, such as a guide to the tests, becomes text that names the file.
@@ -27,7 +27,6 @@ prepare_metadata_for_build_editable = buildapi.prepare_metadata_for_build_editab
 prepare_metadata_for_build_wheel = buildapi.prepare_metadata_for_build_wheel
 
 BESIDE_THE_MANUAL = (
-    "README.md",
     "CHANGELOG.md",
     "LICENSE",
     "tools/alerts.yml",
@@ -61,6 +60,8 @@ def _places_in_wheel() -> dict[str, str]:
     places |= {source: f"yakt/{source}" for source in _files_below("docs")}
     # A node needs none of these, so a build from a part of the checkout works without them.
     places |= {source: f"yakt/docs/{source}" for source in BESIDE_THE_MANUAL if Path(source).exists()}
+    # The manual's index has the same name, and so does the guide to the code.
+    places["README.md"] = "yakt/docs/project/README.md"
     return places
 
 

@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 from pathlib import Path
 
 import pytest
@@ -64,6 +65,26 @@ async def test_the_examples_print_what_the_page_says(cluster: Cluster, tmp_path:
     finally:
         watching.kill()
         await watching.wait()
+
+
+@pytest.mark.slow
+async def test_a_restarted_program_resumes_its_watch_without_a_gap_or_a_repeat(cluster: Cluster) -> None:
+    address = str(cluster.node(1).line_address)
+    async with open_client(address) as client:
+        await client.ask("BROKER REGISTER", 21, host="localhost", port=9092, session=3_600_000)
+        start = (await client.ask("BROKER HEARTBEAT", 21)).value("offset", int)
+        await client.ask("TOPIC CREATE", "orders", partitions=2)
+        async with aclosing(client.watch(since=start, kind="topic")) as events:
+            event = await anext(events)
+        assert f"`partitions={event.pairs['partitions']} replication={event.pairs['replication']}`" in PAGE
+        shown = (await client.ask("TOPIC LIST", match="orders")).rows[0]
+        assert (shown.pairs["partitions"], shown.pairs["replication"]) == (2, 1)
+
+    [step] = re.findall(r"`client.watch\(since=stored \+ (\d+)\)`", PAGE)
+    for partition in (0, 1):
+        async with open_client(address) as client, aclosing(client.watch(since=event.offset + int(step))) as events:
+            event = await anext(events)
+        assert (event.kind, event.optional("partition", int)) == ("partition", partition)
 
 
 @pytest.mark.slow

@@ -36,7 +36,7 @@ def run_once_with_a_tiny_retention(cluster, broker_id, *topics):
 
 
 def commands_of_the_manual(cluster):
-    [script] = manual.scripts("lost-records.md", "If a partition has no leader")
+    [script] = manual.scripts("shortened-retention.md", "If a partition has no leader")
     script = script.replace("b2:9092", cluster.broker(12).address)
     script = script.replace("cluster/admin/client.properties", "/dev/null")
     return [yakt_command(*shlex.split(line)[1:]) for line in script.splitlines()]
@@ -130,7 +130,7 @@ def test_a_lower_replication_factor_saves_the_topics_that_are_on_all_brokers(kaf
         cluster.wait("TOPIC SHOW wide", lambda rows: {*rows[0]["isr"]} == {12, 13})
 
         monkeypatch.setenv("YAKT_SERVER", str(cluster.processes.node(1).line_address))
-        [script] = manual.scripts("lost-records.md", "Too few other brokers")
+        [script] = manual.scripts("shortened-retention.md", "Too few other brokers")
         run(["sh", "-ec", f'yakt() {{ {shlex.join(yakt_command())} "$@"; }}\n{script}'])
         assert (tmp_path / "replicas-before.txt").read_text().count("replicas=[11,12,13]") == 2
         _, apply = commands_of_the_manual(cluster)

@@ -251,7 +251,7 @@ def test_admin_is_rebuilt_without_a_backup_and_the_lost_login_stops_working(host
 
 def test_the_commands_for_an_audit_name_the_user_who_has_changed_a_topic(operator):
     wait_for(operator, "yakt topic create orders", "OK ")
-    [script] = manual.scripts("lines.md", "History and audit")
+    [script] = manual.scripts("audit.md", "History and audit")
     for line in script.splitlines():
         said = operator.type(line.partition("#")[0].strip())
         assert re.search('principal="?User:CN=admin', said), said

@@ -8,7 +8,7 @@ from yakt.ops.apply.goal import Goal, Server
 from yakt.ops.apply.plan import Plan
 from yakt.ops.directory.ledger import Ledger
 
-_PROCEDURE = "docs/lost-records.md#get-the-records-back"
+_PROCEDURE = "docs/shortened-retention.md#get-the-records-back"
 
 
 def is_held(broker: Server, found: Found) -> bool:

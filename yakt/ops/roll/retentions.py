@@ -112,7 +112,7 @@ class RetentionWarnings:
                     )
                 self._report.warn_once(
                     f"{text}. If you do not mean that, stop this roll and that broker now: see "
-                    "docs/lost-records.md#a-restart-shortens-a-retention"
+                    "docs/shortened-retention.md"
                 )
 
     async def _ask(self, broker_id: int) -> Retentions | None:
