@@ -5,6 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.init_directories import init
+from yakt.ops.directory import templates
+
 ROOT = Path(__file__).parents[1]
 ORIGINALS = {
     "tools/chart/alerts.yml": "tools/alerts.yml",
@@ -35,3 +38,18 @@ def test_a_checkout_with_the_settings_of_windows_has_the_same_bytes(tmp_path):
 
     assert (tmp_path / "windows/tools/yakt").read_bytes().startswith(b"#!/bin/sh\n")
     assert subprocess.run(["diff", "-rq", "linux", "windows"], cwd=tmp_path).returncode == 0
+
+
+@pytest.mark.slow
+def test_an_update_replaces_the_alerts_that_came_from_a_clone_without_links(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    alerts = Path("cluster/admin/alerts.yml")
+    link = "../../../tools/chart/alerts.yml"
+    packaged = templates._packaged
+    with monkeypatch.context() as patch:
+        patch.setattr(templates, "_packaged", lambda name: link if name == alerts.name else packaged(name))
+        init("--hosts n1 --brokers b1 --release-version 4.2")
+    assert alerts.read_text() == link
+
+    init("--update")
+    assert alerts.read_text() == (ROOT / "tools/alerts.yml").read_text()
