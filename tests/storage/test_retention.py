@@ -227,6 +227,21 @@ def test_batches_from_a_wrong_clock_do_not_change_what_expires(wrong, days):
     assert list(dict(store.snapshots)) == ids[28:]
 
 
+def test_no_history_expires_when_a_clock_that_was_behind_is_corrected():
+    _, store = started()
+    add_snapshots_at(store, [NOW_MS - HOUR_MS, *(time_ms - 365 * DAY_MS for time_ms in hourly(5))])
+    clean_fully(store, NOW_MS - 365 * DAY_MS)
+    clean_fully(store, NOW_MS + 6 * HOUR_MS)
+    assert store.start_offset == 0
+
+
+def test_no_history_expires_while_the_leader_and_this_node_have_different_wrong_clocks():
+    _, store = started()
+    add_snapshots_at(store, hourly(20) + [NOW_MS - 365 * DAY_MS] * 2)
+    clean_fully(store, NOW_MS - 30 * DAY_MS)
+    assert store.start_offset == 0
+
+
 def test_a_quiet_log_is_thinned_after_a_batch_from_the_future():
     _, store = started()
     add_snapshots_at(store, [NOW_MS + 365 * DAY_MS, *hourly(30)], record_bytes=4)

@@ -17,6 +17,7 @@ import msgspec
 
 from yakt.errors import ReadError
 from yakt.ids import Offset, OffsetAndEpoch
+from yakt.logger import logger
 from yakt.storage import retention, truncated
 from yakt.storage.retention import RETAINED_SNAPSHOTS, SPANS_MAX, Boundary
 from yakt.storage.scrub.files import StoreFiles
@@ -76,6 +77,11 @@ class Cleaner:
         self.has_work = True
         is_swept = self._snapshots.sweep(now_ms, THINNED_MAX, DELETED_BYTES)
         if (oldest := self._interrupted_trim()) is not None:
+            logger.warning(
+                "the snapshot at the start of the log is missing, so the history now starts at the next snapshot",
+                old_start=self._log.start_offset,
+                new_start=oldest.offset,
+            )
             self._log.trim(oldest.offset, DELETED_BYTES)
             return oldest
         if self._log.bytes_below(self._log.start_offset):
@@ -127,20 +133,35 @@ class Cleaner:
                 return None
             with suppress(ReadError):
                 known[snapshot_id] = self._measure(self._snapshots.find(snapshot_id), now_ms)
-        return retention.with_plausible_times(sorted(known.values()), now_ms)
+        return self._with_plausible_times(sorted(known.values()), now_ms)
 
     def _measure(self, snapshot: SnapshotFile, now_ms: int) -> Boundary:
         log = self._log
         offset = snapshot.id.offset
         position = log.trimmed_bytes + log.size - log.bytes_from(max(offset, log.start_offset))
 
-        # The header has the latest time of any batch so far, so a clock that was behind makes nothing expire. But after
-        # one batch from a clock that was ahead, all headers have its time. The snapshot's own last batch counts then.
-        time_ms = snapshot.timestamp_ms
-        if time_ms > now_ms and log.segments[0].base_offset < offset <= log.end_offset:
+        batch_ms = None
+        if snapshot.timestamp_ms > now_ms:
+            batch_ms = self._time_before(offset)
+        return Boundary(snapshot.id, snapshot.size, snapshot.timestamp_ms, position, batch_ms)
+
+    def _with_plausible_times(self, boundaries: list[Boundary], now_ms: int) -> list[Boundary]:
+        if all(snapshot.timestamp_ms <= now_ms for snapshot in boundaries):
+            return boundaries
+
+        # If even the last batch looks expired, the batches' clock may be the wrong one, and would delete all history.
+        last_ms = self._time_before(self._log.end_offset)
+        if last_ms is None or last_ms < now_ms - self._limits.retention_ms:
+            return boundaries
+        return retention.with_plausible_times(boundaries, now_ms)
+
+    def _time_before(self, offset: Offset) -> int | None:
+        """The time of the batch with the record before this offset; None if that batch cannot be read."""
+        log = self._log
+        if log.segments[0].base_offset < offset <= log.end_offset:
             with suppress(ReadError):
-                time_ms = timestamp_ms(log.read(Offset(offset - 1), offset, 1)[0].body)
-        return Boundary(snapshot.id, snapshot.size, time_ms, position)
+                return timestamp_ms(log.read(Offset(offset - 1), offset, 1)[0].body)
+        return None
 
     def _thin(self, boundaries: Sequence[Boundary], size_limit: int, now_ms: int) -> bool:
         """Delete snapshots between others. Returns False if the next call has to go on with that."""

@@ -44,6 +44,8 @@ class Boundary(NamedTuple):
     timestamp_ms: int
     position: int
     """The bytes of log before the snapshot's end, counted from a point that is the same for all snapshots."""
+    batch_ms: int | None = None
+    """The time of the snapshot's last batch. It is read only if `timestamp_ms` is in the future."""
 
 
 class Span(NamedTuple):
@@ -87,8 +89,18 @@ def snapshot_to_thin(
 
 
 def with_plausible_times(snapshots: Sequence[Boundary], now_ms: int) -> list[Boundary]:
-    """A snapshot whose time is in the future is at least as old as the next one. `snapshots` are ascending."""
+    """Correct the times that are in the future. `snapshots` are ascending.
+
+    A header has the latest time of any batch so far, so a clock that was behind makes nothing expire. But after one
+    batch from a clock that was ahead, all headers have its time. A snapshot's own last batch counts then. Do not keep
+    the result: it may be `now_ms` that is wrong.
+    """
     corrected = list(snapshots)
+    for place, snapshot in enumerate(snapshots):
+        if snapshot.timestamp_ms > now_ms and snapshot.batch_ms is not None:
+            corrected[place] = snapshot._replace(timestamp_ms=snapshot.batch_ms)
+
+    # If that batch is from the future too, the snapshot is still at least as old as the next one.
     for place in reversed(range(len(corrected) - 1)):
         next_ms = corrected[place + 1].timestamp_ms
         if corrected[place].timestamp_ms > max(now_ms, next_ms):
