@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 from tests.parts import PARTS
-from tests.release.attempts import DIRECTORY, Attempt, read_results
+from tests.release.attempts import DIRECTORY, Attempt, read_requests, read_results, request
 from tests.release.results import Results
 
 
@@ -59,9 +59,11 @@ def run_parts(arguments, commits):
         except BlockingIOError:
             sys.exit("Release tests are still running in this checkout: wait for their pytest, or interrupt it")
 
+        for part in arguments.parts:
+            request(part, head)
         for part in arguments.parts or PARTS:
-            results = Results(read_results(), commits)
-            if not results.must_run(part, is_named=bool(arguments.parts), repeats_failed=arguments.again):
+            results = Results(read_results(), read_requests(), commits)
+            if not results.must_run(part, repeats_failed=arguments.again):
                 continue
             attempt = Attempt(part, head)
             print(f"{part}: running; see {attempt.directory}/log", flush=True)
@@ -86,7 +88,7 @@ def main():
         print("Interrupted. Repeat the command to resume it.")
         return 128 + signal.SIGINT
 
-    results = Results(read_results(), commits)
+    results = Results(read_results(), read_requests(), commits)
     print(results.table(PARTS))
     return 0 if all(map(results.has_passed, PARTS)) else 1
 

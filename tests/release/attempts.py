@@ -33,6 +33,15 @@ def read_results():
     return results
 
 
+def request(part, commit):
+    """Note that the user has named a part. Its results on earlier commits no longer count, even if it never starts."""
+    (DIRECTORY / f"requested-{part}-{commit}").touch()
+
+
+def read_requests():
+    return {tuple(path.name.split("-")[1:]) for path in DIRECTORY.glob("requested-*-*")}
+
+
 def _attempts():
     return sorted(DIRECTORY.glob("[0-9]*-*-*"))
 

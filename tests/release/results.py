@@ -12,27 +12,37 @@ class Result(NamedTuple):
 
 
 class Results:
-    """The results on `commits`, in the order of their runs. The first of those commits is the one to be released."""
+    """The results on `commits`, in the order of their runs. The commits start with the newest, which is to be released.
 
-    def __init__(self, results, commits):
+    `requests` has the pairs of a part and a commit on which the user has asked for that part.
+    """
+
+    def __init__(self, results, requests, commits):
+        self._commits = commits
         self._head = commits[0]
+        self._requests = requests
         self._results = [result for result in results if result.commit in commits]
 
     def of(self, part):
-        return [result for result in self._results if result.part == part]
+        """The runs of a part. There are none while a request is newer than the last run."""
+        runs = [result for result in self._results if result.part == part]
+        if not runs:
+            return []
+        later_commits = self._commits[: self._commits.index(runs[-1].commit)]
+        if any((part, commit) in self._requests for commit in later_commits):
+            return []
+        return runs
 
     def has_passed(self, part):
         runs = self.of(part)
         return bool(runs) and runs[-1].has_passed
 
-    def must_run(self, part, *, is_named, repeats_failed):
-        """A failure stands for its commit. A success on an earlier commit stands unless the user names its part."""
-        runs = self.of(part)
-        if not runs:
-            return True
-        if runs[-1].commit == self._head:
-            return repeats_failed and not runs[-1].has_passed
-        return is_named or not runs[-1].has_passed
+    def must_run(self, part, *, repeats_failed):
+        """A failure stands for its commit."""
+        if self.has_passed(part):
+            return False
+        has_failed_on_head = any(result.commit == self._head for result in self.of(part))
+        return repeats_failed or not has_failed_on_head
 
     def table(self, parts):
         lines = ["| part | commit | time | result |", "|---|---|---|---|"]

@@ -57,8 +57,8 @@ def run(*words, status, runs):
     return done.stdout
 
 
-def start_until_it_hangs():
-    runner = subprocess.Popen(RUNNER)
+def start_until_it_hangs(*words):
+    runner = subprocess.Popen([*RUNNER, *words])
     eventually(lambda: Path("hanging").exists() and Path("hanging").read_text())
     return runner
 
@@ -94,6 +94,16 @@ def test_an_interrupted_run_resumes_with_its_part():
     assert runner.wait(120) == 130
     Path("go").touch()
     assert "failed" not in run(status=0, runs=["two"])
+
+
+def test_old_results_do_not_stand_in_for_an_interrupted_repetition():
+    frozen = commit(one=["pass"], two=["pass"])
+    run(status=0, runs=["one", "two"])
+    commit(one=[HANGS])
+    runner = start_until_it_hangs("--since", frozen, "one", "two")
+    runner.terminate()
+    runner.wait(120)
+    assert "2 not run" in run("--since", frozen, "--table", status=1, runs=[])
 
 
 def test_a_killed_run_hides_no_failure_and_no_other_starts_beside_its_tests():
