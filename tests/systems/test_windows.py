@@ -20,7 +20,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.processes]
 
 def variables():
     """The terminals of Windows do not set TERM."""
-    found = {name: value for name, value in os.environ.items() if name not in ("TERM", "PYTHONIOENCODING")}
+    unset = ("TERM", "TERM_PROGRAM", "WT_SESSION", "PYTHONIOENCODING")
+    found = {name: value for name, value in os.environ.items() if name not in unset}
     return found | {"PYTHONPATH": os.pathsep.join([str(Path(__file__).with_name("like_windows")), str(ROOT)])}
 
 
@@ -117,6 +118,7 @@ def test_a_terminal_gets_tables(server, cluster):
             shown = command.read()
         assert "orders" in shown
         assert "name=" not in shown
+        assert "\x1b" not in shown
         assert "name=orders" in python("-m", "yakt", "topic", "list", *connection).stdout
 
 
@@ -176,6 +178,11 @@ def test_a_closed_pipe_ends_a_command_silently():
         "sys.stdout = Closed(); sys.exit(main(['--help']))"
     )
     assert python("-c", program, status=1).stderr == ""
+
+
+def test_ctrl_c_does_not_give_the_status_of_a_write_that_was_not_applied():
+    program = "import signal, sys, yakt.cli; sys.exit(yakt.cli._guard(lambda: signal.raise_signal(signal.SIGINT)))"
+    assert python("-c", program, status=130).stderr == ""
 
 
 def test_key_stores_are_read_and_the_advice_converts_a_jks_store(certs, tmp_path):

@@ -4,6 +4,7 @@ import os
 from contextlib import suppress
 from typing import TextIO
 
+from yakt import system
 from yakt.console.output import Output
 
 _WEIGHTS = {"bold": "1", "dim": "2"}
@@ -17,7 +18,8 @@ class StyledOutput:
         self._file = file
         self._width = width
         self._codes: dict[str, str] = {}
-        if is_terminal and os.environ.get("TERM", "").lower() not in ("dumb", "unknown"):
+        is_plain = os.environ.get("TERM", "").lower() in ("dumb", "unknown") or system.is_classic_console()
+        if is_terminal and not is_plain:
             self._codes = _WEIGHTS if os.environ.get("NO_COLOR") else _WEIGHTS | _COLORS
 
     @property
