@@ -26,7 +26,14 @@ PARTS = {
         "tests/test_any_input.py",
     ),
     "aging": ("tests/soak/aging/",),
-    "installs": ("tests/docs/", "tests/install/", "tests/tools/", "tests/test_setup.py", "tests/test_versions.py"),
+    "installs": (
+        "tests/docs/",
+        "tests/install/",
+        "tests/tools/",
+        "tests/test_installed_package.py",
+        "tests/test_setup.py",
+        "tests/test_versions.py",
+    ),
     "macos": ("tests/systems/test_macos.py",),
     "clients": (
         "tests/lab/broker/",

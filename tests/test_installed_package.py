@@ -155,6 +155,10 @@ def test_the_roll_and_the_kafka_fixture_need_no_extra(installed: Path, tmp_path:
     python, [sdist] = tmp_path / "venv" / "bin" / "python", (installed.parents[1] / "dist").iterdir()
     run(installed / "pip", "--python", python, "install", "--no-compile", sdist, "pytest", cwd=tmp_path)
     assert "--parallel" in run(python.with_name("yakt"), "roll", "--help", cwd=tmp_path)
+    check_fixture(python, tmp_path)
+
+
+def check_fixture(python, tmp_path):
     (tmp_path / "test_mine.py").write_text(
         "def test_mine(kafka_cluster):\n"
         "    kafka_cluster.create_topic('t', assignment=[[11, 12]])\n"
@@ -162,6 +166,25 @@ def test_the_roll_and_the_kafka_fixture_need_no_extra(installed: Path, tmp_path:
         "    assert kafka_cluster.partition('t').leader == 12\n"
     )
     assert "1 passed" in run(python, "-m", "pytest", "test_mine.py", cwd=tmp_path)
+
+
+@pytest.mark.before_release
+@pytest.mark.parametrize("source", ["wheel", "git"])
+def test_dev_init_apply_and_the_fixture_work_from_a_wheel_and_from_a_git_url(source, tmp_path, tmp_path_factory):
+    """tests/lifecycle runs `yakt apply` from a wheel against real hosts."""
+    run(sys.executable, "-m", "venv", "venv", cwd=tmp_path)
+    programs = tmp_path / "venv/bin"
+    requirement = f"yakt[http,shell] @ git+file://localhost{ROOT}"
+    if source == "wheel":
+        run(programs / "pip", "wheel", "--no-deps", ROOT, cwd=tmp_path)
+        [wheel] = tmp_path.glob("*.whl")
+        requirement = f"{wheel}[http,shell]"
+    run(programs / "pip", "install", "--no-compile", requirement, "pytest", cwd=tmp_path)
+
+    test_yakt_dev_has_its_page(programs, tmp_path_factory.mktemp("dev"))
+    test_yakt_init_has_the_systemd_unit_and_the_alerts(programs, tmp_path_factory.mktemp("init"))
+    test_yakt_apply_has_its_scripts(programs, tmp_path_factory.mktemp("apply"))
+    check_fixture(programs / "python", tmp_path_factory.mktemp("fixture"))
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
