@@ -15,7 +15,7 @@ def test_all_nodes_move_while_every_file_lists_a_voter():
     world, directory = World(), Copy()
     done(world, directory)
     actions = []
-    [script] = manual.scripts("operations.md", "Move all nodes")
+    script = "".join(manual.scripts("operations.md", "Move all nodes"))
     for line in script.splitlines():
         if line.startswith("yakt init"):
             yakt(line.removeprefix("yakt "))
