@@ -222,9 +222,9 @@ def _without_offset(row: Any) -> Any:
     return {name: getattr(row, name) for name in row.__struct_fields__ if not name.endswith("offset")}
 
 
-def assert_equal(image: MetadataImage, other: MetadataImage, *, offsets: bool = True) -> None:
+def assert_equal(image: MetadataImage, other: MetadataImage, *, offsets: bool = True, fewer_records: int = 0) -> None:
     assert rows_of(image, offsets=offsets) == rows_of(other, offsets=offsets)
-    assert (image.end_offset, image.epoch, image.timestamp_ms) == (
+    assert (image.end_offset + fewer_records, image.epoch, image.timestamp_ms) == (
         other.end_offset,
         other.epoch,
         other.timestamp_ms,

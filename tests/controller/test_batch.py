@@ -1,7 +1,7 @@
 """Several commands as one operation: each decided on what those before it leave, all or none written."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.controller.cluster import Cluster, assert_equal, code_of
@@ -15,6 +15,7 @@ from yakt.metadata import records as r
 from yakt.metadata.answers import Answer
 from yakt.metadata.entities import Entity
 from yakt.metadata.request import Options, Origin, Request
+from yakt.metadata.rows import TOPIC_CONFIG
 from yakt.metadata.tags import origin_tag_of
 
 
@@ -137,18 +138,29 @@ _COMMANDS = st.one_of(
     st.builds(c.DeleteQuotas, st.just((("user", "a"),))),
     st.builds(c.AlterQuota, st.just((("user", "a"),)), st.just((c.QuotaChange("producer_byte_rate", 1.0),))),
 )
+_WITH_CONFIG = [c.CreateTopic("b", 1), c.SetConfigs(Entity("topic", "b"), (("retention.ms", "9"),))]
 
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(_COMMANDS, max_size=12))
+@example([*_WITH_CONFIG, c.DeleteTopic("b"), *_WITH_CONFIG])
 def test_a_batch_comes_to_what_its_commands_come_to_one_by_one(commands: list[c.Command]) -> None:
     one, other = Cluster(), Cluster()
     for cluster in (one, other):
         cluster.broker(1)
     said = items(one, *commands)
-    assert said == [code_of(other.submit(command)) for command in commands]
+
+    # A deleted topic's config gets a deletion of its own after the operation, unless the operation has set it again.
+    omitted = 0
+    for command, code in zip(commands, said, strict=True):
+        if isinstance(command, c.DeleteTopic):
+            states = (other.active.delta, one.image)
+            omitted += all(state.config(TOPIC_CONFIG, command.name, "retention.ms") for state in states)
+        assert code_of(other.submit(command)) == code
     other.commit()
-    assert_equal(one.image, other.image, offsets=False)  # a topic that one operation fills changes once
+
+    # A topic that one operation fills changes once.
+    assert_equal(one.image, other.image, offsets=False, fewer_records=omitted)
 
 
 @settings(max_examples=60, deadline=None)
