@@ -24,6 +24,7 @@ PARTS = {
         "tests/soak/test_soak.py",
         "tests/server/",
         "tests/test_any_input.py",
+        "tests/test_stored_by_releases.py",
     ),
     "aging": ("tests/soak/aging/",),
     "installs": (

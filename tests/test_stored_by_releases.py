@@ -15,7 +15,7 @@ from tests.support.archives import ONLY_DATA
 from tests.support.bad_days import ask_until, has, health, write
 from tests.support.cluster import ask, ok, steady
 from tests.support.record_release import ARCHIVES, read
-from tests.support.releases import RELEASES
+from tests.support.releases import RELEASES, each_release
 from yakt.config.settings import Config
 from yakt.lab.dev.cluster import NodeProcess, open_cluster
 from yakt.lab.dev.configs import dev_configs
@@ -64,6 +64,7 @@ def test_the_logs_give_the_image_that_their_release_made_of_them(expected: dict[
 
 @pytest.mark.processes
 @pytest.mark.slow
+@pytest.mark.parametrize("expected", each_release(in_ci=(RELEASES[0], RELEASES[-1])), indirect=True)
 async def test_a_cluster_starts_on_the_directories(expected: dict[str, Any], tmp_path: Path) -> None:
     async with open_cluster(configs_in(tmp_path, 3), tmp_path, lambda line: None) as cluster:
         await start(cluster, 1, 2, 3)

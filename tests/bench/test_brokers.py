@@ -32,6 +32,7 @@ def run(directory: Path, *words: str) -> dict:
 @pytest.mark.external
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
+@pytest.mark.before_release
 @pytest.mark.usefixtures("unoptimized_load")
 def test_a_cell_is_measured_in_the_secured_configuration(tmp_path: Path) -> None:
     measured = run(tmp_path, "--secured", "--cells", "5x2@10,3x1f", "--rounds", "1")

@@ -129,7 +129,11 @@ def test_helm_prints_the_warning_about_a_pod_that_is_not_restricted(plane: Contr
 
 @pytest.mark.parametrize(
     ("alias", "options"),
-    [pytest.param("", (), marks=pytest.mark.before_release), ("", ("--reuse-values",)), ("east", ())],
+    [
+        pytest.param("", (), marks=pytest.mark.before_release),
+        ("", ("--reuse-values",)),
+        pytest.param("east", (), marks=pytest.mark.before_release),
+    ],
 )
 def test_an_upgrade_from_chart_0_2_keeps_names_volumes_and_the_id(
     plane: ControlPlane, tmp_path: Path, alias: str, options: tuple[str, ...]
