@@ -95,7 +95,7 @@ class Operator:
         skip = "" if self.has_brokers else "--skip b1,b2,b3"
         printed = self.type(f"yakt apply cluster {skip} {options} && echo status 0 || echo status $?", after="")
         success = "All hosts match the directory.\nstatus 0" if self.has_brokers else "Skipped: b1, b2, b3.\nstatus 5"
-        assert printed.endswith(f"status {status}\n" if status else f"{success}\n")
+        assert printed.endswith(f"status {status}\n" if status else f"{success}\n"), printed
         return printed
 
     def _with_node_id(self, script, host):

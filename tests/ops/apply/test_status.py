@@ -1,6 +1,5 @@
 """The exit status of the command on a real directory. The hosts and the quorum are mocks that have its files."""
 
-import time
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -51,29 +50,65 @@ def test_a_voter_counts_only_if_the_leader_has_heard_from_it_lately(silence_ms, 
     assert cluster._voter(row).is_fetching == is_fetching
 
 
-@pytest.mark.slow_variants
-@pytest.mark.parametrize(("options", "had_quorum"), [("", True), ("--skip b3", True), ("", False)])
-def test_a_broker_that_a_restart_of_the_nodes_has_ended_fails_the_run(goal, hosts, nodes, options, had_quorum):
-    """The new leader takes the broker for alive at first, and fences it when its session has ended."""
+SERVING = Registration(1, is_fenced=False)
+UNHEARD = Registration(1, is_fenced=False, has_reached_leader=False)
+FENCED = Registration(1, is_fenced=True, has_reached_leader=False)
+
+
+@pytest.fixture
+def restart_a_node(goal, hosts, nodes):
+    """A run in which broker 13 has the registration `before` at first; None stands for a quorum that is down.
+
+    The new leader takes that broker for alive. With each pause of the run, the broker gets the next one of `after`.
+    """
     well = nodes.quorum.return_value
-    registrations = [Registration(1, False, has_reached_leader=False), Registration(1, True, has_reached_leader=False)]
-    refusing, fenced = (attrs.evolve(well, brokers={**well.brokers, 13: one}) for one in registrations)
+
+    def register(registration):
+        nodes.quorum.side_effect = None
+        nodes.quorum.return_value = attrs.evolve(well, brokers={**well.brokers, 13: registration})
 
     def switch(servers):
         if servers:
             change(hosts, goal.nodes[1], is_stale=False, process=Process.RUNNING)
-            nodes.quorum.side_effect = None
-            nodes.quorum.return_value = refusing
+            register(UNHEARD)
 
-    def pause(_):
-        nodes.quorum.return_value = fenced
+    def run(before, after, options="", *, status):
+        change(hosts, goal.nodes[1], is_stale=True)
+        if before is None:
+            change(hosts, goal.nodes[1], process=Process.STOPPED)
+            nodes.quorum.side_effect = NotYetError("no leader")
+        else:
+            register(before)
+        hosts.switch.side_effect = switch
+        hosts.journal.return_value = ""
 
-    change(hosts, goal.nodes[1], is_stale=True)
-    if not had_quorum:
-        change(hosts, goal.nodes[1], process=Process.STOPPED)
-        nodes.quorum.side_effect = NotYetError("no leader")
-    hosts.switch.side_effect = switch
-    hosts.journal.return_value = ""
-    with patch("yakt.ops.apply.progress.time", SimpleNamespace(monotonic=time.monotonic, sleep=pause)):
-        said = yakt(f"apply cluster --yes {options}", status=5)
-    assert "b3: broker 13: it has served, but no longer does" in said
+        pending = list(after)
+        clock = SimpleNamespace(monotonic=lambda: len(after) - len(pending), sleep=lambda _: register(pending.pop(0)))
+        with patch("yakt.ops.apply.progress.time", clock):
+            said = yakt(f"apply cluster --yes {options}", status=status)
+        assert not pending
+        return said
+
+    return run
+
+
+@pytest.mark.slow_variants
+@pytest.mark.parametrize("options", ["", "--skip b3"])
+def test_a_broker_that_a_restart_of_the_nodes_has_ended_fails_the_run(restart_a_node, options):
+    assert "b3: broker 13: it has served, but no longer does" in restart_a_node(SERVING, [FENCED], options, status=5)
+
+
+@pytest.mark.slow_variants(quick=1)
+@pytest.mark.parametrize("before", [UNHEARD, None])
+def test_a_run_that_repairs_the_nodes_waits_for_a_broker_that_systemd_has_restarted(restart_a_node, before):
+    assert restart_a_node(before, [FENCED, FENCED, SERVING], status=0).endswith(MATCH)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("before", [UNHEARD, None])
+def test_a_broker_that_does_not_return_after_the_nodes_fails_the_run(restart_a_node, hosts, before):
+    said = restart_a_node(before, [FENCED] * 3, "--timeout 3", status=5)
+    assert "b3: broker 13: waiting for it to serve has timed out after 3 s: it is fenced" in said
+
+    hosts.process.side_effect = lambda server: Process.FAILED if server.id == 13 else Process.RUNNING
+    assert "b3: broker 13: its service has failed" in restart_a_node(before, [FENCED], status=5)

@@ -405,12 +405,22 @@ class Rollout:
         """Each broker that served before the run must serve after it, even if the run has not touched that broker.
 
         Without a quorum, nobody could tell which had served, so this goes for all that the run takes care of.
+
+        A broker that had not reached a leader may have been down, with its last process still unfenced. If systemd
+        has started it again, it is fenced on its way back, so the run waits for it as long as its service runs.
         """
         listed = {broker.id: broker for broker in self._goal.brokers}
         if first_quorum is None:
             served_ids = [broker.id for broker in plan.brokers]
         else:
             served_ids = [broker_id for broker_id in first_quorum.brokers if first_quorum.is_serving(broker_id)]
+
+        for broker in plan.brokers:
+            if broker.id not in served_ids:
+                continue
+            if first_quorum is None or not first_quorum.brokers[broker.id].has_reached_leader:
+                self._progress.wait("it to serve", partial(self._require_return, broker), broker)
+                served_ids.remove(broker.id)
 
         def attempt() -> None:
             quorum = self._cluster.quorum()
@@ -427,6 +437,14 @@ class Rollout:
 
         self._progress.wait("the brokers to serve", attempt)
         self._is_plan_outdated = True
+
+    def _require_return(self, broker: Server) -> None:
+        quorum = self._cluster.quorum()
+        if not quorum.is_serving(broker.id):
+            self._require_running(broker)
+            raise NotYetError("it is fenced")
+        if not quorum.brokers[broker.id].has_reached_leader:
+            raise NotYetError("it has not reached the active controller")
 
     def _resume_roll(self, plan: Plan) -> None:
         """Only the unfinished roll knows which brokers it must judge before the same files reach the next one."""
