@@ -9,7 +9,7 @@ from tests.ops.apply import model
 from tests.ops.apply.model import DAY_MS, RETENTION, Copy, World, interrupt
 from tests.ops.apply.modelled_runs import ROLL, done, unit
 from yakt.ops.apply import held_brokers
-from yakt.ops.apply.facts import Service
+from yakt.ops.apply.facts import Registration, Service
 from yakt.ops.apply.ports import NotYetError
 from yakt.ops.directory import ledger
 from yakt.ops.directory.installation import BROKER
@@ -126,6 +126,23 @@ def test_no_interruption_makes_the_shorter_retention_normal(has_started_meanwhil
         assert ("STILL RUNNING" in problem) == bool(unit(world, 11).loaded)
         assert (unit(world, 12).override_ms, unit(world, 13).override_ms) == (None, None)
     assert last_step > 5
+
+
+def test_a_starting_broker_is_awaited_and_asked_although_its_last_process_is_still_unfenced(monkeypatch):
+    world, directory = renewed()
+    world.override_ms = DAY_MS
+    interrupt_after_start(world, directory, 11)
+    world.start(world.at(11))  # As systemd does after a crash.
+    true_quorum = model._Run.quorum
+
+    def quorum_of_new_leader(run):
+        quorum = true_quorum(run)
+        if not quorum.is_serving(11):
+            quorum.brokers[11] = Registration(quorum.brokers[11].epoch, is_fenced=False, has_reached_leader=False)
+        return quorum
+
+    monkeypatch.setattr(model._Run, "quorum", quorum_of_new_leader)
+    assert held_back(world, directory) == []
 
 
 def test_an_announced_shortening_runs_unattended_and_an_idle_run_asks_no_broker():

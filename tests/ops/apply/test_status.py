@@ -111,4 +111,4 @@ def test_a_broker_that_does_not_return_after_the_nodes_fails_the_run(restart_a_n
     assert "b3: broker 13: waiting for it to serve has timed out after 3 s: it is fenced" in said
 
     hosts.process.side_effect = lambda server: Process.FAILED if server.id == 13 else Process.RUNNING
-    assert "b3: broker 13: its service has failed" in restart_a_node(before, [FENCED], status=5)
+    assert "b3: broker 13: its service has failed" in restart_a_node(before, [], status=5)

@@ -288,10 +288,16 @@ class Rollout:
         moved_ids = {server.id for server in plan.retirements}
         stopped = [broker for broker in plan.brokers if not plan.facts.found[broker].is_running]
         serving = [broker for broker in plan.brokers if broker not in stopped and quorum.is_serving(broker.id)]
-        self._guard.judge(serving, are_back=True)
+
+        # A broker that is still starting cannot be asked, although its last process may be unfenced.
+        unheard = [broker for broker in serving if not quorum.brokers[broker.id].has_reached_leader]
+        returning = [broker for broker in unheard if broker not in plan.switches and self._guard.is_unjudged(broker)]
+        self._guard.judge([broker for broker in serving if broker not in returning], are_back=True)
         barred = self._guard.must_stay_down(plan)
         startable = [broker for broker in stopped if broker not in barred]
         self._start_and_await(plan, [broker for broker in startable if broker.id not in moved_ids])
+        if returning:
+            self._await_brokers(returning, earlier={})
 
         # Fenced brokers may be about to return, or be the only ones with records in memory, so they take turns.
         for broker in plan.brokers:
@@ -400,6 +406,8 @@ class Rollout:
             raise NotYetError("it has not registered")
         if registration.is_fenced:
             raise NotYetError("it is fenced")
+        if not registration.has_reached_leader:
+            raise NotYetError("it has not reached the active controller")
 
     def _require_former_brokers(self, plan: Plan, first_quorum: Quorum | None) -> None:
         """Each broker that served before the run must serve after it, even if the run has not touched that broker.
@@ -419,7 +427,7 @@ class Rollout:
             if broker.id not in served_ids:
                 continue
             if first_quorum is None or not first_quorum.brokers[broker.id].has_reached_leader:
-                self._progress.wait("it to serve", partial(self._require_return, broker), broker)
+                self._progress.wait("it to serve", partial(self._require_serving, broker, earlier=None), broker)
                 served_ids.remove(broker.id)
 
         def attempt() -> None:
@@ -437,14 +445,6 @@ class Rollout:
 
         self._progress.wait("the brokers to serve", attempt)
         self._is_plan_outdated = True
-
-    def _require_return(self, broker: Server) -> None:
-        quorum = self._cluster.quorum()
-        if not quorum.is_serving(broker.id):
-            self._require_running(broker)
-            raise NotYetError("it is fenced")
-        if not quorum.brokers[broker.id].has_reached_leader:
-            raise NotYetError("it has not reached the active controller")
 
     def _resume_roll(self, plan: Plan) -> None:
         """Only the unfinished roll knows which brokers it must judge before the same files reach the next one."""
