@@ -61,9 +61,16 @@ def test_the_same_seed_finds_that_an_earlier_release_overlooks_an_unreachable_br
 
 @pytest.mark.before_release
 def test_hanging_syncs_get_healthy_brokers_fenced_on_an_earlier_release(report):
-    """Not every hang strands the brokers at the old controller, so there are several."""
-    steps = ";".join(f"{start} 35 hang-syncs active" for start in range(5, 250, 50))
-    assert "violation: the healthy broker" in report("--commit 561dbd75", steps)
+    """Brokers stay with the old controller only if it still answers them, so its sync must hang in a worker thread.
+
+    A node uses that thread for its log only after slow syncs. So the disk stalls briefly before each long hang. The
+    stalls can miss all syncs, and therefore there are several hangs.
+    """
+    steps = []
+    for start in (10, 65, 120):
+        steps += [f"{start - number / 2} 0.35 hang-syncs active" for number in range(1, 15)]
+        steps.append(f"{start} 35 hang-syncs active")
+    assert "violation: the healthy broker" in report("--commit 561dbd75", ";".join(steps))
 
 
 @pytest.mark.before_release
