@@ -7,7 +7,10 @@ import trio
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.kafka.lab.kafka_controller import KafkaController
+from tests.lab.broker.wire import Wire
 from tests.support.polling import until
+from yakt.kafka import apis
+from yakt.kafka.messages.replicas import MetadataRequest
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
@@ -48,12 +51,16 @@ async def create_topic(broker, topic, replicas):
 
 
 async def wait_for_isr(broker, topic, members):
-    """Wait until this broker reports that ISR, and return the leader. Other brokers may be paused."""
+    """Wait until this broker reports that ISR, and return the leader. Other brokers may be paused.
+
+    librdkafka cannot do this: it asks any broker, and one that was just resumed still reports an old ISR.
+    """
 
     def look():
-        admin = AdminClient({"bootstrap.servers": broker.address, "log_level": 0})
-        found = admin.list_topics(timeout=START_S).topics.get(topic)
-        return found and found.partitions[0]
+        with Wire(broker.address) as wire:
+            topics = wire.ask(apis.METADATA, MetadataRequest(None), 12).topics
+        partitions = {(one.name, found.partition_index): found for one in topics for found in one.partitions}
+        return partitions.get((topic, 0))
 
-    partition = await until(partial(in_thread, look), lambda found: found and set(found.isrs) == set(members))
-    return partition.leader
+    partition = await until(partial(in_thread, look), lambda found: found and set(found.isr_nodes) == set(members))
+    return partition.leader_id
