@@ -16,6 +16,7 @@ from yakt import cli
 
 CENSUS_SIGNAL = signal.SIGWINCH
 LOWERED_LIMITS = {
+    "yakt.controller.origin_tags.CACHED_MAX": 8,
     "yakt.image.recent_changes.TRIMMED_KEPT_MS": 2000,
     "yakt.image.bounded_tables.CLOSED_BROKERS_MAX": 8,
     "yakt.image.bounded_tables.REQUEST_AGE_MAX_MS": 2000,
