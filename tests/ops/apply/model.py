@@ -366,6 +366,12 @@ class _Run:
                 self.world.tick()
         raise StoppedError(f"{server}: {what}", server)
 
+    def poll(self, seconds, is_done):
+        for _ in range(POLLS_MAX):
+            if is_done():
+                return
+            self.world.tick()
+
     def watch(self, seconds, check):
         assert seconds > 120
         self.world.actions.append("watch")

@@ -17,6 +17,7 @@ from yakt.ops.directory.paths import LEDGER
 
 FIRST_IS_HELD = ["restart 11", "hold 11"]
 BROKER_IDS = (11, 12, 13)
+SLOW_START = model.POLLS_MAX + 2
 
 
 def renewed(override_ms=None):
@@ -128,21 +129,62 @@ def test_no_interruption_makes_the_shorter_retention_normal(has_started_meanwhil
     assert last_step > 5
 
 
-def test_a_starting_broker_is_awaited_and_asked_although_its_last_process_is_still_unfenced(monkeypatch):
+def restarted_by_systemd(monkeypatch, *, start_ticks, unfenced_ticks, is_fetching):
+    """Broker 11 keeps less, has no verdict, and is starting. A new leader takes its last process for alive."""
     world, directory = renewed()
     world.override_ms = DAY_MS
     interrupt_after_start(world, directory, 11)
-    world.start(world.at(11))  # As systemd does after a crash.
+    world.start(world.at(11))
+    unit(world, 11).ready_at = world.now + start_ticks
+    fenced_at = world.now + unfenced_ticks
     true_quorum = model._Run.quorum
 
     def quorum_of_new_leader(run):
         quorum = true_quorum(run)
-        if not quorum.is_serving(11):
-            quorum.brokers[11] = Registration(quorum.brokers[11].epoch, is_fenced=False, has_reached_leader=False)
+        if not quorum.is_serving(11) and world.now < fenced_at:
+            epoch = quorum.brokers[11].epoch
+            quorum.brokers[11] = Registration(epoch, is_fenced=False, has_reached_leader=is_fetching)
         return quorum
 
     monkeypatch.setattr(model._Run, "quorum", quorum_of_new_leader)
+    return world, directory
+
+
+@pytest.mark.parametrize(
+    ("start_ticks", "unfenced_ticks", "is_fetching"),
+    [(2, 2, False), (2, 2, True), (SLOW_START, SLOW_START // 2, True), (SLOW_START, SLOW_START, False)],
+)
+def test_a_starting_broker_is_awaited_and_asked_although_its_last_process_is_still_unfenced(
+    monkeypatch, start_ticks, unfenced_ticks, is_fetching
+):
+    world, directory = restarted_by_systemd(
+        monkeypatch, start_ticks=start_ticks, unfenced_ticks=unfenced_ticks, is_fetching=is_fetching
+    )
     assert held_back(world, directory) == []
+
+
+def test_a_starting_broker_keeps_its_check_if_it_is_to_get_new_files(monkeypatch):
+    world, directory = restarted_by_systemd(monkeypatch, start_ticks=2, unfenced_ticks=2, is_fetching=False)
+    directory.retention_ms = 400 * DAY_MS
+    assert held_back(world, directory) == []
+
+
+def test_a_broker_that_cannot_reach_the_leader_is_not_awaited_before_it_has_its_new_files(monkeypatch):
+    world, directory = restarted_by_systemd(monkeypatch, start_ticks=999, unfenced_ticks=999, is_fetching=False)
+    directory.retention_ms = 400 * DAY_MS
+    world.apply(directory)
+    assert of_brokers(world.actions)[0] == "restart 11"
+
+
+def test_a_serving_broker_that_never_answers_only_delays_the_next_run():
+    world, directory = renewed()
+    interrupt_after_start(world, directory, 11)
+    world.tick()
+    world.mute_ids = {11}
+    directory.rolls.clear()
+    assert of_brokers(done(world, directory)) == ROLL[1:]
+    assert ["broker 11: it could not be asked" in warning for warning in world.warnings] == [True]
+    assert directory.ledger.unverified == {}
 
 
 def test_an_announced_shortening_runs_unattended_and_an_idle_run_asks_no_broker():

@@ -60,12 +60,14 @@ def restart_a_node(goal, hosts, nodes):
     """A run in which broker 13 has the registration `before` at first; None stands for a quorum that is down.
 
     The new leader takes that broker for alive. With each pause of the run, the broker gets the next one of `after`.
+    A dict there has the registrations of other brokers instead.
     """
     well = nodes.quorum.return_value
 
     def register(registration):
         nodes.quorum.side_effect = None
-        nodes.quorum.return_value = attrs.evolve(well, brokers={**well.brokers, 13: registration})
+        changed = registration if isinstance(registration, dict) else {13: registration}
+        nodes.quorum.return_value = attrs.evolve(well, brokers={**well.brokers, **changed})
 
     def switch(servers):
         if servers:
@@ -112,3 +114,8 @@ def test_a_broker_that_does_not_return_after_the_nodes_fails_the_run(restart_a_n
 
     hosts.process.side_effect = lambda server: Process.FAILED if server.id == 13 else Process.RUNNING
     assert "b3: broker 13: its service has failed" in restart_a_node(before, [], status=5)
+
+
+@pytest.mark.slow
+def test_a_broker_that_is_fenced_while_the_run_waits_for_another_must_return_too(restart_a_node):
+    assert "n1: broker 11: it is fenced" in restart_a_node(None, [{11: FENCED}] * 4, "--timeout 3", status=5)

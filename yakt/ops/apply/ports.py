@@ -144,5 +144,8 @@ class Progress(Protocol):
     def wait(self, what: str, attempt: Callable[[], _T], server: Server | None = None) -> _T:
         """Repeat an attempt while it raises NotYetError. Raises StoppedError at the timeout."""
 
+    def poll(self, seconds: float, is_done: Callable[[], bool]) -> None:
+        """Return when the condition holds, or after this long, however short the timeout is."""
+
     def watch(self, seconds: float, check: Callable[[], None]) -> None:
         """Repeat a check for this long, however short the timeout is. The check raises StoppedError."""

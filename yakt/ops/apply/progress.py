@@ -48,6 +48,11 @@ class PrintedProgress:
             time.sleep(pause_s)
             pause_s = min(1.5 * pause_s, PAUSE_MAX_S)
 
+    def poll(self, seconds: float, is_done: Callable[[], bool]) -> None:
+        ends = time.monotonic() + seconds
+        while not is_done() and time.monotonic() < ends:
+            time.sleep(PAUSE_MAX_S)
+
     def watch(self, seconds: float, check: Callable[[], None]) -> None:
         ends = time.monotonic() + seconds
         while time.monotonic() < ends:

@@ -36,6 +36,8 @@ from yakt.ops.directory.installation import NODE
 from yakt.ops.directory.ledger import Ledger
 from yakt.ops.roll.rounds import TIERED_WATCH_S
 
+_SILENCE_MAX_S = 60.0
+"""After an election, a dead broker process can stay unfenced for two session timeouts."""
 _VOTERS_WITH_A_SPARE = 3
 
 
@@ -287,21 +289,17 @@ class Rollout:
         quorum = plan.facts.quorum or self._quorum()
         moved_ids = {server.id for server in plan.retirements}
         stopped = [broker for broker in plan.brokers if not plan.facts.found[broker].is_running]
-        serving = [broker for broker in plan.brokers if broker not in stopped and quorum.is_serving(broker.id)]
-
-        # A broker that is still starting cannot be asked, although its last process may be unfenced.
-        unheard = [broker for broker in serving if not quorum.brokers[broker.id].has_reached_leader]
-        returning = [broker for broker in unheard if broker not in plan.switches and self._guard.is_unjudged(broker)]
-        self._guard.judge([broker for broker in serving if broker not in returning], are_back=True)
+        unfenced = [broker for broker in plan.brokers if broker not in stopped and quorum.is_serving(broker.id)]
+        starting = self._find_starting(plan, unfenced)
+        serving = [broker for broker in unfenced if broker not in starting]
+        self._guard.judge(serving, are_back=True)
         barred = self._guard.must_stay_down(plan)
         startable = [broker for broker in stopped if broker not in barred]
         self._start_and_await(plan, [broker for broker in startable if broker.id not in moved_ids])
-        if returning:
-            self._await_brokers(returning, earlier={})
 
         # Fenced brokers may be about to return, or be the only ones with records in memory, so they take turns.
         for broker in plan.brokers:
-            if broker in stopped or quorum.is_serving(broker.id):
+            if broker in stopped or broker in serving:
                 continue
             if broker in plan.switches and not self._quorum().is_serving(broker.id):
                 self._guard.require_no_objection()
@@ -314,6 +312,35 @@ class Rollout:
             if broker.id in moved_ids and broker not in barred:
                 self._move_broker(plan, broker)
         self._guard.require_no_objection()
+
+    def _find_starting(self, plan: Plan, unfenced: Sequence[Server]) -> list[Server]:
+        """The brokers that cannot be asked for their retentions yet, because only their last process was unfenced.
+
+        A new leader renews the session of a dead process, and the fetches of the next process extend that session.
+        So a broker that is silent at first gets time either to answer or to be fenced.
+        """
+
+        def ask() -> list[Server]:
+            self._guard.judge(unfenced, are_back=False)
+            return list(filter(self._guard.is_unjudged, unfenced))
+
+        def is_settled() -> bool:
+            quorum = self._quorum()
+            return not any(quorum.is_serving(broker.id) for broker in ask())
+
+        silent = ask()
+        if not silent:
+            return []
+        for broker in silent:
+            self._progress.say(f"{broker}: waiting up to {_SILENCE_MAX_S:g} s for it to report its retentions")
+        self._progress.poll(_SILENCE_MAX_S, is_settled)
+
+        quorum = self._quorum()
+        fenced = [broker for broker in silent if not quorum.is_serving(broker.id)]
+
+        # A broker that is to get new files may be unable to reach the leader without them.
+        unchanged = [broker for broker in silent if broker not in fenced and broker not in plan.switches]
+        return fenced + [broker for broker in unchanged if not quorum.brokers[broker.id].has_reached_leader]
 
     def _move_broker(self, plan: Plan, broker: Server) -> None:
         has_arrived = plan.facts.found[broker].is_running
@@ -423,12 +450,11 @@ class Rollout:
         else:
             served_ids = [broker_id for broker_id in first_quorum.brokers if first_quorum.is_serving(broker_id)]
 
-        for broker in plan.brokers:
-            if broker.id not in served_ids:
-                continue
-            if first_quorum is None or not first_quorum.brokers[broker.id].has_reached_leader:
-                self._progress.wait("it to serve", partial(self._require_serving, broker, earlier=None), broker)
-                served_ids.remove(broker.id)
+        unheard = [broker for broker in plan.brokers if broker.id in served_ids]
+        if first_quorum is not None:
+            unheard = [broker for broker in unheard if not first_quorum.brokers[broker.id].has_reached_leader]
+        for broker in unheard:
+            self._progress.wait("it to serve", partial(self._require_serving, broker, earlier=None), broker)
 
         def attempt() -> None:
             quorum = self._cluster.quorum()
@@ -436,6 +462,9 @@ class Rollout:
                 broker = listed.get(broker_id)
                 name = broker or f"broker {broker_id}"
                 if not quorum.is_serving(broker_id):
+                    if broker is not None and broker in unheard:
+                        self._require_running(broker)
+                        raise NotYetError(f"{name}: it is fenced")
                     has_journal = broker in plan.brokers
                     raise StoppedError(f"{name}: it has served, but no longer does", broker if has_journal else None)
 
