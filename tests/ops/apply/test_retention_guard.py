@@ -163,17 +163,29 @@ def test_a_starting_broker_is_awaited_and_asked_although_its_last_process_is_sti
     assert held_back(world, directory) == []
 
 
-def test_a_starting_broker_keeps_its_check_if_it_is_to_get_new_files(monkeypatch):
-    world, directory = restarted_by_systemd(monkeypatch, start_ticks=2, unfenced_ticks=2, is_fetching=False)
+def test_a_starting_broker_that_is_to_get_new_files_is_asked_and_not_restarted(monkeypatch):
+    world, directory = restarted_by_systemd(monkeypatch, start_ticks=4, unfenced_ticks=2, is_fetching=False)
     directory.retention_ms = 400 * DAY_MS
     assert held_back(world, directory) == []
 
 
-def test_a_broker_that_cannot_reach_the_leader_is_not_awaited_before_it_has_its_new_files(monkeypatch):
+def test_a_broker_that_cannot_reach_the_leader_takes_its_check_into_the_roll_of_its_new_files(monkeypatch):
     world, directory = restarted_by_systemd(monkeypatch, start_ticks=999, unfenced_ticks=999, is_fetching=False)
     directory.retention_ms = 400 * DAY_MS
-    world.apply(directory)
-    assert of_brokers(world.actions)[0] == "restart 11"
+    monkeypatch.setattr(model._Run, "roll", lambda *_, **__: interrupt())
+    assert world.apply(directory) == "stopped: interrupted"
+    assert directory.ledger.unverified.keys() == {"11"}
+
+
+def test_a_silent_broker_with_a_finding_gets_its_objection_at_once():
+    world, directory = held()
+    world.start(world.at(11))
+    world.tick()
+    world.tick()
+    world.mute_ids = {11}
+    began = world.now
+    assert held_back(world, directory) == []
+    assert world.now == began
 
 
 def test_a_serving_broker_that_never_answers_only_delays_the_next_run():

@@ -20,6 +20,7 @@ from yakt.ops.apply.checks import lost_records
 from yakt.ops.apply.checks.refusals import refusals
 from yakt.ops.apply.facts import Facts, Found, Process, Quorum, Registration, StoredDefaults
 from yakt.ops.apply.goal import Goal, Server
+from yakt.ops.apply.held_brokers import findings_of
 from yakt.ops.apply.plan import Action, Plan, Switch, make_plan, with_files_of
 from yakt.ops.apply.ports import (
     Brokers,
@@ -290,7 +291,7 @@ class Rollout:
         moved_ids = {server.id for server in plan.retirements}
         stopped = [broker for broker in plan.brokers if not plan.facts.found[broker].is_running]
         unfenced = [broker for broker in plan.brokers if broker not in stopped and quorum.is_serving(broker.id)]
-        starting = self._find_starting(plan, unfenced)
+        starting = self._find_starting(unfenced)
         serving = [broker for broker in unfenced if broker not in starting]
         self._guard.judge(serving, are_back=True)
         barred = self._guard.must_stay_down(plan)
@@ -304,6 +305,8 @@ class Rollout:
             if broker in plan.switches and not self._quorum().is_serving(broker.id):
                 self._guard.require_no_objection()
                 self._start_and_await(plan, [broker])
+            elif broker in plan.switches and broker in starting:
+                continue  # It may need its new files to reach the leader. The roll brings them, and judges the broker.
             else:
                 self._await_brokers([broker], earlier={})
 
@@ -313,34 +316,32 @@ class Rollout:
                 self._move_broker(plan, broker)
         self._guard.require_no_objection()
 
-    def _find_starting(self, plan: Plan, unfenced: Sequence[Server]) -> list[Server]:
+    def _find_starting(self, unfenced: Sequence[Server]) -> list[Server]:
         """The brokers that cannot be asked for their retentions yet, because only their last process was unfenced.
 
         A new leader renews the session of a dead process, and the fetches of the next process extend that session.
-        So a broker that is silent at first gets time either to answer or to be fenced.
+        So a broker that is silent at first gets time to answer. One with findings gets none, because its silence
+        leads to an objection, of which the user must hear at once.
         """
+        asked = [broker for broker in unfenced if not findings_of(broker, self.ledger)]
 
-        def ask() -> list[Server]:
-            self._guard.judge(unfenced, are_back=False)
-            return list(filter(self._guard.is_unjudged, unfenced))
+        def have_all_answered() -> bool:
+            self._guard.judge(asked, are_back=False)
+            return not any(map(self._guard.is_unjudged, asked))
 
-        def is_settled() -> bool:
-            quorum = self._quorum()
-            return not any(quorum.is_serving(broker.id) for broker in ask())
-
-        silent = ask()
-        if not silent:
+        if have_all_answered():
             return []
-        for broker in silent:
+        for broker in filter(self._guard.is_unjudged, asked):
             self._progress.say(f"{broker}: waiting up to {_SILENCE_MAX_S:g} s for it to report its retentions")
-        self._progress.poll(_SILENCE_MAX_S, is_settled)
+        self._progress.poll(_SILENCE_MAX_S, have_all_answered)
+        self._is_plan_outdated = True
 
         quorum = self._quorum()
-        fenced = [broker for broker in silent if not quorum.is_serving(broker.id)]
-
-        # A broker that is to get new files may be unable to reach the leader without them.
-        unchanged = [broker for broker in silent if broker not in fenced and broker not in plan.switches]
-        return fenced + [broker for broker in unchanged if not quorum.brokers[broker.id].has_reached_leader]
+        return [
+            broker
+            for broker in filter(self._guard.is_unjudged, asked)
+            if not quorum.is_serving(broker.id) or not quorum.brokers[broker.id].has_reached_leader
+        ]
 
     def _move_broker(self, plan: Plan, broker: Server) -> None:
         has_arrived = plan.facts.found[broker].is_running
