@@ -799,6 +799,15 @@ class RaftCore:
         return isinstance(role, Prospective)
 
     @property
+    def may_reconnect_to_leader(self) -> bool:
+        """Whether this node may close its connections with the leader before it stores its first record or snapshot.
+
+        It does so if it needs a new hello from the leader to join the lineage (see `Trust.join`).
+        """
+        leader_id = self.quorum.leader_id
+        return leader_id is not None and self.quorum.trust.must_meet_again(leader_id)
+
+    @property
     def role_name(self) -> str:
         """One of unattached, prospective, candidate, leader, follower, resigned."""
         return self.quorum.role.name

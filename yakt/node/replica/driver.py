@@ -267,8 +267,8 @@ class Driver:
 
         active = self.loader.active
         if active is None:
-            # `retry_at` is 0 unless forwarding pauses. Without a pause, queued groups wait for a leader or a link, and
-            # need no timer.
+            # `retry_at` is 0 unless forwarding pauses. Without a pause, queued groups wait for a leader, a link or this
+            # node's first record, and need no timer.
             waits_to_forward = self._queue.groups and self.forwarding.retry_at
             work_at = self.forwarding.retry_at if waits_to_forward else NEVER
         elif self._flush is not None:
@@ -518,7 +518,7 @@ class Driver:
         active = self.loader.active
         if active is None:
             if self._queue.groups:
-                self.forwarding.send_queued(self.leader_id)
+                self.forwarding.send_queued(self.leader_id, may_reconnect=self.core.may_reconnect_to_leader)
             return
 
         # Commands that arrive during a flush form the next batch. A large command blocks all others, and `on_time`

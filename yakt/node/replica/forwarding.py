@@ -49,9 +49,12 @@ class Forwarding:
         self._last_correlation += 1
         return self._last_correlation
 
-    def send_queued(self, leader: NodeId | None) -> None:
+    def send_queued(self, leader: NodeId | None, *, may_reconnect: bool = False) -> None:
         """Send the queued groups to the leader, and refuse the groups that must not be forwarded. If the leader is
-        unknown or not connected, the others stay queued."""
+        unknown or not connected, the others stay queued.
+
+        They also stay queued if this node `may_reconnect` to the leader soon, which would lose the leader's answers.
+        """
         if self._environment.now() < self.retry_at:
             return
         self.retry_at = Instant(0.0)
@@ -65,7 +68,7 @@ class Forwarding:
                 continue
             if group.on_decided is not None or not all(request.may_be_forwarded for request in group.requests):
                 self._refuse(group, leader)
-            elif leader is None or not self._send(leader, group):
+            elif leader is None or may_reconnect or not self._send(leader, group):
                 unsent.append(group)
         queue.put_back(unsent)
 
