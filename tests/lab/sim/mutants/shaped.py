@@ -491,7 +491,7 @@ SHAPED = (
         ),
         checks=frozenset({"S16"}),
         seeds=100,
-        first=50,
+        first=212,
         shape={**QUIET, **LARGE_COMMANDS, "large_write": 6, "writes_max": 10, "stop_every": 0.1, "restart_max": 0.05},
         mode="full",
     ),
