@@ -19,7 +19,6 @@ class ClosingNode(Node):
         both_ways = {(self.id, peer), (peer, self.id)}
         cluster.reconnects.append((self.id, peer))
         cluster.cut |= both_ways
-        cluster.mail = deque(entry for entry in cluster.mail if entry[:2] not in both_ways)
 
         def reconnect(_driver):
             cluster.mail = deque(entry for entry in cluster.mail if entry[:2] not in both_ways)
