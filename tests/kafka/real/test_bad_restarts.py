@@ -10,6 +10,7 @@ import pytest
 
 from tests.kafka.lab import checks, load
 from tests.kafka.lab.cluster import running_cluster
+from tests.kafka.lab.one_controller import wait_for_isr
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.ops.roll.rolls import Rolls
 from tests.support.cluster import steady
@@ -109,6 +110,10 @@ def test_a_wrong_certificate_stops_the_roll_at_the_first_broker_and_the_advice_r
         assert (rolls.states(), "--skip" in rolls.errors) == ({11: "done", 12: "pending", 13: "pending"}, False)
 
         restart_with(cluster, RIGHT)(11)
+        # While only broker 12 has rejoined an ISR, the roll cannot spare it, and rightly restarts broker 13 first.
+        for broker in map(cluster.broker, BROKERS):
+            cluster.call(wait_for_isr, broker, "orders", BROKERS)
+            cluster.call(wait_for_isr, broker, "idle", BROKERS)
         rolls.start("--only", "brokers")
         assert rolls.until("round")["ids"] == [12]
     assert (checks.check_results(results, load.read_all(cluster.bootstrap, "orders")), results.refused) == ([], {})
