@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 from yakt.console.startup import long_lived_objects
+from yakt.output_queue import finish_output
 from yakt.system import is_readable
 
 with long_lived_objects():
@@ -155,6 +156,7 @@ def _run_fork(request: _Request, parent: int) -> NoReturn:
     except BaseException:
         traceback.print_exc()
     finally:
+        finish_output()
         os._exit(status)
 
 

@@ -39,6 +39,7 @@ from yakt.lab.dev.processes import ProcessError, first_exception
 from yakt.lab.sessions.orders import Action, Order, OrderError
 from yakt.metadata.rows import PartitionRow
 from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
+from yakt.output_queue import queue_output
 from yakt.server.settings import IS_ALONE
 from yakt.terminal import open_ending_signals
 
@@ -235,6 +236,7 @@ def run_cluster(directory: Path, pipe: int, is_parent_alive: Callable[[], bool])
         IS_ALONE.set(wanted["nodes"] == 1)  # The node's fork inherits this, and leads 0.3 s sooner.
         try:
             with open_forks(wanted["nodes"]) as forks:
+                queue_output()
                 trio.run(_run_until_ended, is_parent_alive, partial(_run, directory, wanted, access, pipe, forks))
         except* ConfigError as group:
             _tell(pipe, failed=str(first_exception(group)))

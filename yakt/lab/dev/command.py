@@ -33,8 +33,11 @@ from yakt.lab.dev.run import DevRun
 from yakt.lab.dev.secure import ADMIN, broker_properties, secured, simulated_user
 from yakt.lab.dev.simulated import SimulatedRun
 from yakt.metadata.config_keys import split_list
+from yakt.output_queue import never_dropped, queue_output
 from yakt.server.http_packages import install_command
 from yakt.terminal import Keyboard, open_ending_signals
+
+_OUTPUT_CHECK_S = 0.2
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -172,9 +175,7 @@ def run(arguments: argparse.Namespace) -> int:
         kind = "simulated Kafka" if arguments.simulated else "Kafka"
         then = f", then {len(ports)} {kind} broker{'s' if len(ports) > 1 else ''}" if ports else ""
         kept = "kept" if arguments.data is not None else "removed at the end"
-        print(f"yakt dev: {nodes}{then}; data and logs in {directory}, {kept}", flush=True)
-        if install := install_command():
-            print(f"yakt dev: without the HTTP API and its page, which need more packages: {install}", flush=True)
+        install = install_command()
         secure = certs if arguments.secure else None
         run_with = functools.partial(
             run_dev,
@@ -196,6 +197,10 @@ def run(arguments: argparse.Namespace) -> int:
             brokers = [(*place, release) for place, release in zip(ports.items(), releases, strict=True)]
             run_with = functools.partial(run_with, brokers=brokers, settings=settings, certificate=certificate)
         with open_forks(len(configs) if arguments.is_own_process else 0, with_http=not install) as forks:
+            queue_output()
+            _say(f"yakt dev: {nodes}{then}; data and logs in {directory}, {kept}")
+            if install:
+                _say(f"yakt dev: without the HTTP API and its page, which need more packages: {install}")
             return trio.run(functools.partial(run_with, forks=forks))
     except BaseExceptionGroup as group:
         expected, others = group.split(
@@ -270,6 +275,7 @@ async def run_dev(
             dev = DevRun(cluster, _say, _report, stop, listeners, certs, is_new, topics or {}, is_temporary)
             async with _open_simulated(configs, simulated) as dev.simulated, trio.open_nursery() as nursery:
                 nursery.start_soon(_stop_on_signal, signals, stop, cluster)
+                nursery.start_soon(_raise_output_error)
                 status = await (dev.run_tour() if is_tour else dev.run_live(Keyboard()))
                 if not is_tour:
                     _say("stopping")
@@ -295,8 +301,16 @@ async def _stop_on_signal(signals: AsyncIterator[int], stop: trio.Event, cluster
         stop.set()
 
 
+async def _raise_output_error() -> None:
+    """A queued line can fail after `print` has returned. A closed pipe must end the run even if no line follows."""
+    while True:
+        await trio.sleep(_OUTPUT_CHECK_S)
+        print(end="", flush=True)
+
+
 def _say(line: str) -> None:
-    print(line, flush=True)
+    with never_dropped():
+        print(line, flush=True)
 
 
 def _report(line: str) -> None:

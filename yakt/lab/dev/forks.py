@@ -19,6 +19,7 @@ import trio
 
 from yakt.console.startup import long_lived_objects
 from yakt.lab.dev.die_with_parent import set_death_signal
+from yakt.output_queue import finish_output
 from yakt.terminal import ENDING_SIGNALS
 
 
@@ -114,5 +115,6 @@ def _run_child(parent: int, stdin: int, stdout: int) -> None:
         status = exc.code if isinstance(exc.code, int) else 1
     except BaseException:
         traceback.print_exc()
+        finish_output()
     finally:
         os._exit(status)

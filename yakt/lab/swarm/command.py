@@ -13,6 +13,7 @@ from yakt.errors import ConfigError, NotReachedError, RefusedError
 from yakt.lab.sessions.orders import ACTIONS, HELP, QUESTIONS
 from yakt.lab.sessions.settings import SwarmSettings
 from yakt.lab.swarm.control import NAME, order
+from yakt.output_queue import queue_output
 
 DEFAULT_NAME = "swarm"
 BROKERS_MAX = 10_000
@@ -120,6 +121,7 @@ def _run_swarm(arguments: argparse.Namespace, brokers: int) -> int:
     name = arguments.name or DEFAULT_NAME
     seed = arguments.seed or secrets.token_hex(4)
     output = SwarmOutput(as_json=arguments.json)
+    queue_output(output.describe_loss)
 
     async def main() -> int:
         base_id, offset = await find_free_ids(servers, name, brokers, arguments.base_id)

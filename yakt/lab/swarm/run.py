@@ -30,6 +30,7 @@ from yakt.lab.swarm.machine import (
 from yakt.metadata.answers import Pairs
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
+from yakt.output_queue import describe_loss, never_dropped
 from yakt.terminal import Keyboard, open_ending_signals
 
 TICK_S = 0.02
@@ -58,6 +59,7 @@ class SwarmOutput:
     @property
     def is_open(self) -> bool:
         """Whether anybody still gets what is printed."""
+        self._stdout.write("")  # A queued line may have failed since the last write.
         return self._stdout.is_open
 
     def say(self, text: str) -> None:
@@ -68,13 +70,17 @@ class SwarmOutput:
 
     def notify(self, notice: Notice) -> None:
         """Print something that happened, with the time."""
-        now = time.time()
         if self._as_json:
-            event = {"event": notice.kind, "time": round(now, 3), **notice.pairs, "text": notice.text}
-            self._stdout.write(f"{json.dumps(event)}\n")
+            self._stdout.write(f"{_as_json(notice)}\n")
         else:
+            now = time.time()
             clock = f"{time.strftime('%H:%M:%S', time.localtime(now))}.{int(now % 1 * 1000):03}"
             self.say(f"{clock} {printable(notice.text)}")
+
+    def describe_loss(self, count: int) -> str:
+        """The line that stands for dropped lines."""
+        text = describe_loss(count)
+        return _as_json(Notice("dropped", text, {"lines": count})) if self._as_json else text
 
     def progress(self, text: str) -> None:
         """Show how far the swarm is, on a terminal in place of the progress before; "" removes that."""
@@ -91,6 +97,10 @@ class SwarmOutput:
             sys.stderr.write("\r\033[K")
             sys.stderr.flush()
             self._has_progress = False
+
+
+def _as_json(notice: Notice) -> str:
+    return json.dumps({"event": notice.kind, "time": round(time.time(), 3), **notice.pairs, "text": notice.text})
 
 
 UNREACHABLE = "no server answers; the swarm continues when the cluster is back, and Ctrl-C ends it"
@@ -238,7 +248,8 @@ class SwarmRun:
         while (text := await keyboard.read_line()) is not None:
             answer = await self._obey(text)
             if answer.get("text"):
-                self._output.say(str(answer["text"]))
+                with never_dropped():
+                    self._output.say(str(answer["text"]))
         if keyboard.is_terminal:
             self._end()
 

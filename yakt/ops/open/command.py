@@ -7,7 +7,6 @@ permission to read the files.
 
 import argparse
 import gc
-import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
@@ -36,7 +35,7 @@ from yakt.ops.file_progress import FileProgress
 from yakt.ops.open import node
 from yakt.server import reading
 from yakt.server.http_packages import install_command
-from yakt.server.log_lines import LogLines
+from yakt.server.log_lines import start_logging
 from yakt.server.signals import handle_signals
 
 _ADDRESS = parsed_by(Address.parse)
@@ -151,7 +150,7 @@ async def _serve(path: Path, line: Address, http: Address | None, closing: ExitS
     config = reading.reading_config("", path, line, http)
     listeners = await reading.open_client_listeners(config)  # first, so that a port in use costs no long load
     opened = _load(path, closing)
-    logger.write = LogLines(sys.stderr.fileno(), "text", "info", colors=sys.stderr.isatty())
+    start_logging()
     for finding in opened.findings:
         logger.warning(finding.text)
     stop = trio.Event()
