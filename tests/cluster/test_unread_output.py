@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import termios
 from contextlib import ExitStack, contextmanager
 
@@ -81,8 +82,15 @@ def write_config(directory):
     return config, path
 
 
-def test_serve_follow_open_and_swarm_go_on_with_a_full_pipe_and_end_on_sigterm(tmp_path, monkeypatch):
-    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))
+@pytest.fixture
+def swarm_sockets(monkeypatch):
+    """Below `tmp_path`, the path of a swarm's socket can be too long."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as directory:
+        monkeypatch.setenv("XDG_RUNTIME_DIR", directory)
+        yield
+
+
+def test_serve_follow_open_and_swarm_go_on_with_a_full_pipe_and_end_on_sigterm(tmp_path, swarm_sockets):
     config, path = write_config(tmp_path)
     line = config.line.listen
     any_ports = ("--line", "127.0.0.1:0", "--http", "127.0.0.1:0")
