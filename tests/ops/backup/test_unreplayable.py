@@ -17,6 +17,7 @@ from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.logfiles.state import load_image
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
+from yakt.metadata.tags import OriginTag, with_origin
 from yakt.wire import batch as wire
 
 pytestmark = pytest.mark.slow
@@ -86,6 +87,13 @@ def test_a_skipped_topic_gives_neither_configs_nor_partitions_to_another(source,
     assert f"skipped offset {offset + 1}, ConfigRecord" in said
     assert f"skipped offset {offset + 2 + len(partitions)}, RemoveTopicRecord" in said
     assert "skipped 2 more of the type PartitionRecord" in said
+
+
+def test_the_operation_after_a_skipped_topic_is_kept_even_if_it_sets_a_config_of_that_name(source, restore):
+    unlimited = with_origin(r.ConfigRecord(2, "orders", "retention.ms", "-1"), OriginTag(1, client="admin"))
+    forge(source, r.TopicRecord("orders", NEW_ID), unlimited)
+    image, _ = restore("--partial")
+    assert image.configs_set(2, "orders") == {"retention.ms": "-1"}
 
 
 def test_the_partitions_before_a_skipped_one_are_kept(source, restore):

@@ -101,6 +101,11 @@ def test_the_cure_leaves_the_file_of_a_broker_that_is_down_in_force():
     assert [broker for broker, _, _ in stored(findings)] == ["11", "12"]
 
 
+def test_the_cure_leaves_the_files_of_brokers_that_the_user_may_not_see_in_force():
+    findings = check(cluster(OLD_KRAFT, doubts=[Doubt(PERMISSIONS, is_lasting=True)]))
+    assert [broker for broker, _, _ in stored(findings)] == ["11", "12", "13"]
+
+
 def test_brokers_that_differ_are_cured_singly_and_then_get_the_longest_retention():
     findings = check(cluster(OLD_KRAFT), [{HOURS: 240}, MONTH, {HOURS: 168}])
     hours = [(broker, int(value) // HOUR_MS) for broker, _, value in stored(findings)]

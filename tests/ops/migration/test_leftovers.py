@@ -196,6 +196,19 @@ def test_a_config_that_the_log_cannot_confirm_is_restored_with_a_warning(machine
     assert configs == {"retention.ms": "1000"}
 
 
+def test_a_diverged_log_of_an_earlier_epoch_takes_no_config_from_a_snapshot(machine):
+    """The node has fetched the leader's snapshot, and has ended before it could delete its own records."""
+    *_, last_segment = write([[NEW], [r.NoOpRecord()]], [NEW, UNLIMITED])
+    last_segment.unlink()
+    [path] = DATA.glob(f"*/*-{1:010}.checkpoint")
+    path.unlink()
+    encoder = SnapshotEncoder(2, NOW_MS)
+    data = encoder.header() + encoder.data(list(map(encode, [*START, NEW, UNLIMITED]))) + encoder.footer()
+    path.with_name(path.name.replace(f"-{1:010}.", f"-{2:010}.")).write_bytes(data)
+
+    assert load_image(DATA).configs_set(2, "orders") == {"retention.ms": "-1"}
+
+
 def test_controllers_without_the_older_log_show_their_difference_in_a_checksum(machine):
     other = [r.TopicRecord("other", b"x" * 16), r.ConfigRecord(2, "other", "segment.ms", "9000")]
     checksums = []
