@@ -10,6 +10,7 @@ from itertools import count
 
 import attrs
 
+from yakt.ops.apply.checks import providers
 from yakt.ops.apply.checks.refusals import refusals
 from yakt.ops.apply.facts import Directory, Found, Process, Quorum, Registration, Service, StoredDefaults, Voter
 from yakt.ops.apply.goal import Authority, Goal, Release, Server, Setup
@@ -24,6 +25,13 @@ CLUSTER_ID = "the-cluster"
 POLLS_MAX = 6
 RETENTION = "log.retention.ms"
 DAY_MS = 86_400_000
+PROVIDED = BROKER.config / "values"
+PROVIDER = {
+    "config.providers": "p",
+    "config.providers.p.class": "org.apache.kafka.common.config.provider.FileConfigProvider",
+    RETENTION: f"${{p:{PROVIDED}:ms}}",
+}
+STORE = BROKER.config / "clients.p12"
 
 
 class InterruptError(Exception):
@@ -50,8 +58,13 @@ def _setup_of(role, items):
         id=int(lines["node.id"]) if lines else None,
         directories=lines.get("log.dirs", "").strip('"').split(),
         authorities=[Authority(name, float(name)) for name in trusted],
+        own_paths=[path for path in (PROVIDED, STORE) if path in files],
         properties=lines | tiering,
     )
+
+
+def retention_in(files):
+    return providers.resolved(setup_of(BROKER, files)).get(RETENTION, 7 * DAY_MS)
 
 
 @attrs.define
@@ -65,6 +78,9 @@ class Copy:
     edits: dict = attrs.Factory(lambda: {NODE: "first", BROKER: "first"})
     renewal: int = 0
     retention_ms: int | str | None = None
+    has_provider: bool = False
+    """Whether the retention is in the file of a config provider."""
+    store: str = ""
     release: int = 0
     log_dirs: str = "/a"
     data: str = "/node"
@@ -95,9 +111,14 @@ class Copy:
             "log.dirs": f'"{self.log_dirs if role == BROKER else self.data}"',
             "some.edit": f'"{self.edits[role]}"',
         }
-        if role == BROKER and self.retention_ms is not None:
+        own_files = {STORE: self.store} if role == BROKER and self.store else {}
+        if role == BROKER and self.has_provider:
+            settings |= PROVIDER
+            own_files[PROVIDED] = f"ms={self.retention_ms}"
+        elif role == BROKER and self.retention_ms is not None:
             settings[RETENTION] = self.retention_ms
         return {
+            **own_files,
             role.settings: "".join(f"{key} = {value}\n" for key, value in settings.items()),
             role.config / "ca.pem": " ".join(map(str, self.authorities)),
             role.key(server.id): f"{self.authorities[0]} key {self.renewal}",
@@ -134,6 +155,7 @@ class Unit:
     files: dict = attrs.Factory(dict)
     release: Release | None = None
     loaded: dict | None = None
+    last_loaded: dict = attrs.Factory(dict)
     loaded_release: Release | None = None
     ready_at: int = 0
     epoch: int = 0
@@ -157,7 +179,7 @@ class Unit:
         return self.disks.get(path) or self.unmounted[path]
 
     def load(self, server):
-        self.loaded = dict(self.files)
+        self.loaded = self.last_loaded = dict(self.files)
         self.signer = self.files[server.role.key(server.id)].split()[0]
         self.trusted = self.files[server.role.config / "ca.pem"].split()
 
@@ -177,6 +199,10 @@ class World:
         self.rejects_stored = False
         self.mute_ids = set()
         """The brokers that serve, but do not tell their retentions."""
+        self.mute_epochs = set()
+        """The processes that do not tell their retentions, although their successors will."""
+        self.presumed_alive = {}
+        """For some brokers' ids, the time until which a new leader takes the last process for alive."""
         self.asked_ids = []
         self.warnings = []
         self.plan = None
@@ -242,13 +268,31 @@ class World:
         unit.revived_ms = unit.snapshot_ms
         unit.ready_at, unit.epoch = self.now + 2, next(self._numbers)
 
+    def tells_retentions(self, broker):
+        is_mute = broker.id in self.mute_ids or self.unit(broker).epoch in self.mute_epochs
+        return self.is_up(broker) and not is_mute
+
     def retentions_of(self, broker):
         unit = self.unit(broker)
-        static = unit.override_ms or setup_of(BROKER, unit.loaded).properties.get(RETENTION, 7 * DAY_MS)
+        static = unit.override_ms or retention_in(unit.loaded)
         stored = {"retention.ms": str(self.stored_ms)} if self.stored_ms and not unit.rejects_stored else {}
         if unit.revived_ms:
             stored = {"retention.ms": str(unit.revived_ms)}
         return Retentions({"retention.ms": str(static)} | stored, stored)
+
+    def start_slowly(self, broker, ticks):
+        """systemd starts the broker again just after an election, so the broker stays unfenced while it starts."""
+        self.start(broker)
+        self.unit(broker).ready_at = self.presumed_alive[broker.id] = self.now + ticks
+
+    def copy_by_hand(self, directory, broker_ids, *, restarted_ids=()):
+        goal = directory.goal()
+        for broker in map(self.at, broker_ids):
+            self.unit(broker).files |= goal.servers[broker].files
+        for broker in map(self.at, restarted_ids):
+            self.start(broker)
+        self.tick()
+        self.tick()
 
     def format(self, server, path):
         meta = {"node.id": str(server.id), "cluster.id": CLUSTER_ID, "directory.id": str(next(self._numbers))}
@@ -257,6 +301,7 @@ class World:
 
     def crash(self, server):
         self.unit(server).loaded = None
+        self.presumed_alive.pop(server.id, None)
 
     def unmount(self, server):
         unit = self.unit(server)
@@ -400,12 +445,15 @@ class _Run:
         unit = self.world.unit(server)
         setup = setup_of(server.role, unit.files)
         paths = [*setup.directories, *self.goal.servers.get(server, setup).directories]
+        unread = [path for path, text in unit.last_loaded.items() if unit.files.get(path) != text]
         return Found(
             process=Process.RUNNING if unit.loaded else Process.STOPPED,
             service=unit.service,
             setup=setup,
             directories={path: unit.disks.get(path, Directory()) for path in paths},
             is_stale=bool(unit.loaded) and (unit.loaded, unit.loaded_release) != (unit.files, unit.release),
+            has_unread_settings=server.role.settings in unread,
+            newer_own_files=[str(path) for path in setup.own_paths if path in unread and unit.loaded],
             has_machine_record=unit.has_record,
             release=unit.release,
         )
@@ -511,10 +559,14 @@ class _Run:
         working = [node.id for node in world.working_voters()]
         world.leader = world.leader if world.leader in working else working[0]
         unfenced = {server.id for server in serving}
+        brokers = {broker: Registration(epoch, broker not in unfenced) for broker, epoch in world.registered.items()}
+        for broker, until in world.presumed_alive.items():
+            if brokers[broker].is_fenced and world.now < until:
+                brokers[broker] = Registration(brokers[broker].epoch, is_fenced=False, has_reached_leader=False)
         return Quorum(
             leader=world.leader,
             voters={node_id: Voter(disk, node_id in working) for node_id, disk in world.voters.items()},
-            brokers={broker: Registration(epoch, broker not in unfenced) for broker, epoch in world.registered.items()},
+            brokers=brokers,
             tolerates=len(working) - len(world.voters) // 2 - 1,
         )
 
@@ -568,8 +620,7 @@ class _Run:
     def retentions(self, brokers, *, is_patient):
         world = self.world
         world.asked_ids += [broker.id for broker in brokers]
-        answering = [broker for broker in brokers if world.is_up(broker) and broker.id not in world.mute_ids]
-        answers = {broker: world.retentions_of(broker) for broker in answering}
+        answers = {broker: world.retentions_of(broker) for broker in brokers if world.tells_retentions(broker)}
         return answers, {broker: "no answer" for broker in brokers if broker not in answers}
 
     # --- the roll
@@ -579,7 +630,8 @@ class _Run:
 
     def roll(self, brokers, skipped_ids, expect, judge):
         def require_serving():
-            if any(row.is_fenced for other, row in self.quorum().brokers.items() if other not in skipped_ids):
+            rows = [row for other, row in self.quorum().brokers.items() if other not in skipped_ids]
+            if any(row.is_fenced or not row.has_reached_leader for row in rows):
                 raise NotYetError("a broker is down")
 
         progress = self.progress()

@@ -10,7 +10,7 @@ from tests.ops.apply.model import DAY_MS, RETENTION, Copy, World, interrupt
 from tests.ops.apply.modelled_runs import ROLL, done, unit
 from yakt.ops.apply import held_brokers
 from yakt.ops.apply.facts import Registration, Service
-from yakt.ops.apply.ports import NotYetError
+from yakt.ops.apply.ports import NotYetError, ShorterRetentionError
 from yakt.ops.directory import ledger
 from yakt.ops.directory.installation import BROKER
 from yakt.ops.directory.paths import LEDGER
@@ -20,11 +20,11 @@ BROKER_IDS = (11, 12, 13)
 SLOW_START = model.POLLS_MAX + 2
 
 
-def renewed(override_ms=None):
+def renewed(override_ms=None, **settings):
     """A cluster that keeps a year, and whose next run restarts the brokers."""
     world = World()
     world.override_ms = override_ms
-    directory = Copy(retention_ms=365 * DAY_MS)
+    directory = Copy(**{"retention_ms": 365 * DAY_MS} | settings)
     done(world, directory)
     directory.renewal += 1
     return world, directory
@@ -175,6 +175,121 @@ def test_a_broker_that_cannot_reach_the_leader_takes_its_check_into_the_roll_of_
     monkeypatch.setattr(model._Run, "roll", lambda *_, **__: interrupt())
     assert world.apply(directory) == "stopped: interrupted"
     assert directory.ledger.unverified.keys() == {"11"}
+
+
+@pytest.mark.parametrize("broker_id", [11, 13])
+@pytest.mark.slow_variants
+def test_no_broker_is_restarted_once_a_slow_start_of_an_interrupted_run_shows_a_loss(broker_id):
+    world, directory = renewed()
+    unit(world, broker_id).snapshot_ms = DAY_MS
+    interrupt_after_start(world, directory, broker_id)
+    world.start_slowly(world.at(broker_id), SLOW_START)
+    directory.retention_ms = 400 * DAY_MS
+    assert held_back(world, directory) == []
+
+
+@pytest.mark.parametrize("broker_id", [11, 13])
+@pytest.mark.slow_variants
+def test_a_loss_ends_the_roll_even_if_no_broker_has_answered_before_the_restart(broker_id):
+    world, directory = renewed()
+    unit(world, broker_id).snapshot_ms = DAY_MS
+    world.mute_ids = set(BROKER_IDS) - {broker_id}
+    world.mute_epochs = {unit(world, broker_id).epoch}
+    assert held_back(world, directory) == ROLL[: BROKER_IDS.index(broker_id) + 1]
+    [roll] = directory.rolls.values()
+    assert roll[broker_id] != "done"  # A roll returns the leaderships before that.
+
+
+def test_a_roll_hears_of_each_objection_once(monkeypatch):
+    """A real roll goes on asking while its restart commands run, and the command prints every error."""
+
+    def roll_one(run, brokers, _skipped_ids, expect, judge):
+        expect(brokers[:1])
+        run._switch(run.staged.pop(brokers[0]))
+        world.end_faults()
+        errors = []
+        for _ in range(2):
+            try:
+                judge(brokers[:1], are_back=False)
+            except ShorterRetentionError as error:
+                errors.append(error)
+        assert len(errors) == 1
+        raise errors[0]
+
+    world, directory = renewed()
+    world.override_ms = DAY_MS
+    world.mute_epochs = {unit(world, broker_id).epoch for broker_id in BROKER_IDS}
+    monkeypatch.setattr(model._Run, "roll", roll_one)
+    assert held_back(world, directory) == ["restart 11"]
+
+
+def lowered_by_hand(retention_ms, restarted_ids=(11,), **settings):
+    """All hosts and the directory have a shorter retention, with which only these brokers have been restarted."""
+    world, directory = renewed(**settings)
+    directory.renewal -= 1
+    directory.retention_ms = retention_ms
+    world.copy_by_hand(directory, BROKER_IDS, restarted_ids=restarted_ids)
+    return world, directory
+
+
+@pytest.mark.parametrize(("has_provider", "restarted_ids"), [(False, [11]), (True, [11]), (True, [])])
+@pytest.mark.slow_variants
+def test_a_retention_that_was_lowered_by_hand_and_in_the_directory_stops_no_broker(has_provider, restarted_ids):
+    world, directory = lowered_by_hand(30 * DAY_MS, restarted_ids, has_provider=has_provider)
+    restarts = done(world, directory)
+    assert restarts == ROLL[len(restarted_ids) :]
+    assert ["30 days instead of 365 days" in warning for warning in world.warnings] == [True] * len(restarts)
+
+
+def test_another_brokers_own_override_does_not_make_an_edit_by_hand_a_loss():
+    world, directory = lowered_by_hand(30 * DAY_MS)
+    unit(world, 11).override_ms = 1000 * DAY_MS
+    assert done(world, directory) == ROLL[1:]
+
+
+@pytest.mark.parametrize("has_provider", [False, True])
+@pytest.mark.slow_variants
+def test_an_edit_by_hand_excuses_only_the_value_in_the_files(has_provider):
+    world, directory = lowered_by_hand(30 * DAY_MS, has_provider=has_provider)
+    world.override_ms = DAY_MS
+    assert stopped(world, directory) == ["restart 12", "hold 12"]
+
+
+@pytest.mark.parametrize("slip", [None, 168, 7_776_000], ids=["no line", "hours", "seconds"])
+@pytest.mark.slow_variants
+def test_a_slip_that_was_copied_by_hand_does_not_reach_all_brokers(slip):
+    world, directory = lowered_by_hand(slip)
+    assert stopped(world, directory) == ["restart 12", "hold 12"]
+
+
+def test_an_edit_by_hand_does_not_excuse_a_rejected_default():
+    world, directory = lowered_by_hand(30 * DAY_MS)
+    world.stored_ms = 1000 * DAY_MS
+    world.rejects_stored = True
+    assert stopped(world, directory) == ["restart 12", "hold 12"]
+
+
+def test_a_providers_file_that_the_directory_has_never_had_excuses_nothing():
+    world, directory = lowered_by_hand(30 * DAY_MS, restarted_ids=[], has_provider=True)
+    directory.retention_ms = 365 * DAY_MS
+    assert stopped(world, directory) == FIRST_IS_HELD
+
+
+def test_an_unrelated_edit_by_hand_does_not_hide_the_loss_of_an_override():
+    world, directory = renewed(override_ms=1000 * DAY_MS)
+    world.override_ms = None
+    directory.edits[BROKER] = "by hand"
+    world.copy_by_hand(directory, [11])
+    assert stopped(world, directory) == FIRST_IS_HELD
+
+
+def test_a_store_that_was_copied_by_hand_does_not_hide_the_loss_of_an_override():
+    world, directory = renewed(override_ms=1000 * DAY_MS, has_provider=True, store="first")
+    world.override_ms = None
+    world.mute_ids = {12, 13}
+    directory.store = "renewed"
+    world.copy_by_hand(directory, BROKER_IDS)
+    assert stopped(world, directory) == FIRST_IS_HELD
 
 
 def test_a_silent_broker_with_a_finding_gets_its_objection_at_once():

@@ -254,6 +254,29 @@ def test_settings_count_as_unread_only_if_the_service_has_run_before_they_change
     assert printed == ["unread"] * is_unread
 
 
+@pytest.mark.parametrize(
+    ("invocation", "started", "newer"),
+    [
+        ("5f3a", "2001-01-01", ["edited", "unrecorded"]),
+        ("5f3a", "tomorrow", ["edited"]),
+        ("another", "2001-01-01", ["edited", "touched", "unrecorded"]),
+        ("another", "tomorrow", []),
+    ],
+)
+def test_an_own_file_is_newer_than_the_broker_by_its_recorded_contents_or_else_by_its_time(invocation, started, newer):
+    printed = run(
+        f"""
+        systemctl() {{ case $* in *InvocationID*) echo {invocation} ;; *Timestamp*) echo {started} ;; esac; }}
+        mkdir -p "$RUN"; echo 5f3a > "$STAMP"
+        touch edited touched unrecorded deleted; sha256sum edited touched deleted > "$STAMP.own"
+        echo ms=1 > edited; rm deleted
+        OWN_FILES=$(printf '%s\\n' edited touched unrecorded deleted) process=running
+        inspect_broker
+        """
+    )
+    assert [line.removeprefix("fact newer ") for line in printed if line.startswith("fact newer")] == newer
+
+
 @pytest.mark.parametrize("is_installed", [True, False])
 def test_a_node_keeps_its_venv_with_a_warning_if_only_other_wheels_need_a_new_one(is_installed):
     release = create_venv("yakt", "0.10.0") if is_installed else "0.10.0 other"

@@ -76,7 +76,7 @@ class Found:
     missing_files: Sequence[str] = ()
     """The stores and keytabs that the wanted settings name, and that neither the host nor the directory has."""
     newer_own_files: Sequence[str] = ()
-    """The user's own files that are newer than the process, if no switch has recorded which it has read."""
+    """The user's own files that have changed since the start of a running broker."""
     has_noexec_temporary_directory: bool = False
     lacks: Sequence[str] = ()
     """The software that the host needs."""

@@ -1,9 +1,9 @@
 """Stops a broker that starts with a shorter retention than the plan has announced. All effects go through `ports`.
 
 Files cannot tell what a broker will do, because there is always another way to set a value. So each start has an
-*expectation*: what the broker has kept so far, less the losses that the plan has named. Kafka first deletes 30 s after
-it has opened its logs, and a follower's deletions reach the other replicas only when it leads. So a broker that misses
-its expectation is stopped as soon as it answers.
+*expectation*: what the broker has kept so far, less the losses that the plan has named, or that `hand_edits` finds.
+Kafka first deletes 30 s after it has opened its logs, and a follower's deletions reach the other replicas only when it
+leads. So a broker that misses its expectation is stopped as soon as it answers.
 
 A run stops only a broker that it has itself started, and only on answers that it has itself got: from that broker
 before the restart, or from running peers. Anything older may be out of date, because another copy of the directory can
@@ -23,7 +23,7 @@ import attrs
 from msgspec.structs import replace
 
 from yakt.metadata.retention import KEY_OF, PROPERTIES_OF, Loss, Values, is_known, values_in_file
-from yakt.ops.apply.checks import providers
+from yakt.ops.apply.checks import hand_edits, providers
 from yakt.ops.apply.checks.broker_values import has_records, stored_values
 from yakt.ops.apply.checks.lost_records import announced_values
 from yakt.ops.apply.facts import Service, StoredDefaults
@@ -89,7 +89,9 @@ class RetentionGuard:
         return barred
 
     def require_no_objection(self) -> None:
-        """Call this before any running broker is stopped. Raises ShorterRetentionError."""
+        """The gate before any running broker is stopped or gets its leaderships. Raises ShorterRetentionError."""
+        # A broker that an earlier run has started may have come up only now. It would lead in the stopped one's place.
+        self.judge([broker for broker in self._shown_plan.brokers if broker not in self._expectations], are_back=False)
         if self._objections:
             raise ShorterRetentionError("\n".join(self._objections.values()))
 
@@ -136,8 +138,13 @@ class RetentionGuard:
     # --- before a start
 
     def expect(self, plan: Plan, brokers: Sequence[Server]) -> None:
-        """Find out what these brokers must keep after the start that the run is about to make."""
+        """Find out what these brokers must keep after the start that the run is about to make.
+
+        Every start and restart comes through here. Raises ShorterRetentionError if an objection forbids a restart.
+        """
         found = plan.facts.found
+        if any(found[broker].is_running for broker in brokers):
+            self.require_no_objection()
         new = [broker for broker in brokers if broker not in self._expectations]
 
         # A held broker that somebody has started by hand would only tell its shorter retention.
@@ -154,6 +161,9 @@ class RetentionGuard:
         for broker in new:
             before = answers.get(broker) or self._presume(plan, broker, of_peers)
             announced = self._announced(plan, broker, before.stored)
+            if broker in answers:
+                unannounced = Retentions(_lowered(before.effective, announced), before.stored)
+                announced = {**announced, **self._announce_edits_by_hand(plan, broker, unannounced)}
             least = _lowered(before.effective, announced)
             is_binding = bool(broker in answers or of_peers or faulty) and _can_lose_records(plan, broker)
             self._expectations[broker] = _Expectation(Retentions(least, before.stored), is_binding)
@@ -186,15 +196,17 @@ class RetentionGuard:
 
     def _ask_peers(self, plan: Plan, brokers: Sequence[Server]) -> Values:
         """The most that some of the other brokers keep. Empty if none answers."""
-        running = [peer for peer in plan.brokers if peer not in brokers and plan.facts.found[peer].is_running]
-        running.sort(key=lambda peer: self._unverified(peer) is not None)
-        answers, _ = self._brokers.retentions(running[:PEERS_MAX], is_patient=False)
-
         most: dict[str, str] = {}
-        for answer in answers.values():
+        for answer in self._answers_of_peers(plan, brokers).values():
             higher = {loss.key: answer.effective[loss.key] for loss in certain_losses(answer.effective, most)}
             most = {**answer.effective, **most, **higher}
         return most
+
+    def _answers_of_peers(self, plan: Plan, brokers: Sequence[Server]) -> dict[Server, Retentions]:
+        running = [peer for peer in plan.brokers if peer not in brokers and plan.facts.found[peer].is_running]
+        running.sort(key=lambda peer: self._unverified(peer) is not None)
+        answers, _ = self._brokers.retentions(running[:PEERS_MAX], is_patient=False)
+        return answers
 
     def _announced(self, plan: Plan, broker: Server, stored: Values) -> Values:
         if not _can_lose_records(plan, broker):  # The plan names no loss where there is nothing to lose.
@@ -204,6 +216,24 @@ class RetentionGuard:
         configs = {PROPERTIES_OF[key][0]: value for key, value in stored.items()}
         present = attrs.evolve(plan, facts=attrs.evolve(plan.facts, stored=StoredDefaults(configs)))
         return {**announced_values(present, broker), **announced_values(self._shown_plan, broker)}
+
+    def _announce_edits_by_hand(self, plan: Plan, broker: Server, before: Retentions) -> Values:
+        """Warn of the shorter retentions in files that the broker has not read yet, and return their values."""
+        edits = list(hand_edits.intended_losses(plan, broker, before))
+        if not edits:
+            return {}
+
+        # The broker may also keep more than its files because of an override, whose removal is a hidden shortening.
+        overrides = [
+            hand_edits.overridden_values(plan.facts.found[peer], answer)
+            for peer, answer in self._answers_of_peers(plan, [broker]).items()
+        ]
+        values = {}
+        for loss, value in edits:
+            if all(of_peer.get(loss.key) != before.effective[loss.key] for of_peer in overrides):
+                self._progress.warn(f"{broker}: its files were changed by hand, so that {describe_loss(loss)}")
+                values[loss.key] = value
+        return values
 
     # --- after a start
 
@@ -228,6 +258,13 @@ class RetentionGuard:
                 self._conclude(broker, findings_of(broker, self._ledger()))  # Silence does not clear a finding.
         if to_stop:
             self._stop(to_stop)
+
+    def judge_round(self, brokers: Sequence[Server], *, are_back: bool) -> None:
+        """`judge` for a roll, which an objection ends before the brokers get their leaderships back."""
+        awaited = list(filter(self.is_unjudged, brokers))
+        self.judge(awaited, are_back=are_back)
+        if not self._objections.keys().isdisjoint(awaited):
+            self.require_no_objection()
 
     def is_unjudged(self, broker: Server) -> bool:
         """Whether a run has started the broker, and this run has neither let it pass nor objected to it."""

@@ -303,7 +303,6 @@ class Rollout:
             if broker in stopped or broker in serving:
                 continue
             if broker in plan.switches and not self._quorum().is_serving(broker.id):
-                self._guard.require_no_objection()
                 self._start_and_await(plan, [broker])
             elif broker in plan.switches and broker in starting:
                 continue  # It may need its new files to reach the leader. The roll brings them, and judges the broker.
@@ -498,7 +497,7 @@ class Rollout:
         skipped_ids = members & {*(server.id for server in plan.left_out), *self._goal.removed_ids}
         self._progress.say(f"Restarting the brokers on {', '.join(broker.host for broker in brokers)} with yakt roll")
         try:
-            self._roller.roll(brokers, skipped_ids, partial(self._guard.expect, plan), self._guard.judge)
+            self._roller.roll(brokers, skipped_ids, partial(self._guard.expect, plan), self._guard.judge_round)
         except ShorterRetentionError as loss:
             self._judge_rest_of_round(brokers, quorum, loss)
             raise

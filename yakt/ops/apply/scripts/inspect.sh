@@ -32,10 +32,9 @@ inspect_broker() {
     starts_other_kafka || fact kafka "$(kafka_version)"
     if has_own_start_steps; then fact steps; fi
     for file in $NEEDED_FILES; do [ -e "$file" ] || fact missing "$file"; done
-    if [ -n "$OWN_FILES" ] && [ "$process" = running ] && ! { has_stamp && [ -e "$STAMP.own" ]; }; then
-        # shellcheck disable=SC2044 # The names of own files have no line break.
-        for file in $(find -L $OWN_FILES -maxdepth 0 -newerct "$(start_time)" 2> /dev/null); do fact newer "$file"; done
-    fi
+    for file in $OWN_FILES; do
+        if [ "$process" = running ] && is_newer_own_file "$file"; then fact newer "$file"; fi
+    done
 
     # Java unpacks the libraries for zstd and Snappy into its temporary directory.
     case ,$(findmnt -no OPTIONS -T /tmp | tail -n 1), in
@@ -113,6 +112,16 @@ is_stale() {
 # The user's own files are not in the stamp, whose text must stay that of YAKt 0.10.0, or all brokers would restart.
 has_unread_own_files() {
     [ "$ROLE" = broker ] && [ -s "$STAMP.own" ] && ! sha256sum -c --status "$STAMP.own" 2> /dev/null
+}
+
+# Whether the file $1 has changed since the start of the process. Only a switch records the contents of such files.
+is_newer_own_file() {
+    [ -e "$1" ] || return 1
+    if has_stamp && cut -d ' ' -f 3- "$STAMP.own" 2> /dev/null | grep -qxF -e "$1"; then
+        ! grep -qxF -e "$(sha256sum "$1")" "$STAMP.own"
+    else
+        [ -n "$(find -L "$1" -maxdepth 0 -newerct "$(start_time)" 2> /dev/null)" ]
+    fi
 }
 
 # Whether the settings have changed since the last start that is known. Only a switch records their contents.
