@@ -157,7 +157,7 @@ class History:
             if not world.is_up(broker):
                 world.crash(broker)
         first, second = map(self.pulled, self.copies)
-        done(world, first, overwrite=HOSTS, accept=[RETENTION] * self.has_hidden_causes)
+        done(world, first, overwrite=HOSTS, accept=[RETENTION] * self.may_have_findings)
         assert done(world, second, is_unattended=True) == []
 
 
