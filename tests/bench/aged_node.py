@@ -31,8 +31,8 @@ def main():
         trim(self)
         seen.cpu_s = max(seen.cpu_s, time.thread_time() - cpu_s)
         seen.wall_s = max(seen.wall_s, time.monotonic() - wall_s)
-        if self._trim_at:
-            self._trim_at = math.inf
+        if mode == "hourly" or not self.store.is_cleaning:
+            snapshots.CLEAN_REST_S = math.inf
             seen.is_clean = True
             print("cleaned:", seen.cpu_s, seen.wall_s, len(self.store.snapshots), self.store.start_offset, flush=True)
 

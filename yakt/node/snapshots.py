@@ -4,6 +4,7 @@ time has passed.
 Afterwards the log is trimmed to its retention limits.
 """
 
+import math
 from base64 import b64encode
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol, TypeAlias
@@ -28,6 +29,7 @@ from yakt.raft import events
 from yakt.storage.format import parse_snapshot_name
 from yakt.storage.room import FREE_BYTES_MIN
 from yakt.storage.snapshots import SnapshotFile
+from yakt.tasks import start_supervised
 from yakt.wire.snapshot import SnapshotEncoder
 
 CHECK_S = 1.0
@@ -72,6 +74,7 @@ class OwnStore(ServiceStore, Protocol):
     def is_cleaning(self) -> bool: ...
     def is_snapshot_damaged(self, snapshot_id: OffsetAndEpoch) -> bool: ...
     def clean(self, now_ms: int) -> OffsetAndEpoch | None: ...
+    def size_limit(self) -> int: ...
     def save_recovery_point(self) -> None: ...
 
 
@@ -239,8 +242,12 @@ class SnapshotsOnRequest:
         write(encoder.header(*pinned.quorum_records, mark=self._mark_of(snapshot_id.epoch)))
         for group in snapshot.values_of(pinned):
             write(encoder.data(group))
-            await budget.wait(budget.BULK if self.is_urgent() else budget.BACKGROUND)
+            await budget.wait(budget.BULK if self._must_hurry() else budget.BACKGROUND)
         write(encoder.footer())
+
+    def _must_hurry(self) -> bool:
+        """Whether the snapshot that is being written goes without the rests of background work."""
+        return self.is_urgent()
 
     async def _keep_in_memory(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
         kept = SnapshotInMemory(snapshot_id)
@@ -294,7 +301,9 @@ class Snapshots(SnapshotsOnRequest):
         self.why_not_writable: Callable[[], str | None] = lambda: None
         """Returns why writing a file would fail, and end the node, if the scrubber has found that."""
         self._is_postponed = False
-        self._trim_at = 0.0
+        self._hurry_bytes = math.inf
+        self._written = trio.Event()
+        """Set when a snapshot has been written since the last trim."""
         environment, newest = self.driver.environment, self.store.newest_snapshot
         age_ms = 0 if newest is None else environment.wall_ms() - newest.timestamp_ms
         self._last_at = environment.now() - min(max(0, age_ms), self.settings.snapshot_interval_ms) / 1000
@@ -304,30 +313,48 @@ class Snapshots(SnapshotsOnRequest):
     def _mark_of(self, epoch: Epoch) -> int:
         return self.driver.core.mark_of(epoch)
 
+    def _must_hurry(self) -> bool:
+        # The log after the newest snapshot cannot be trimmed, and it grows for as long as the next one is written.
+        return self.store.bytes_since_snapshot > self._hurry_bytes or super()._must_hurry()
+
     def _has(self, snapshot_id: OffsetAndEpoch) -> bool:
         return super()._has(snapshot_id) and not self.store.is_snapshot_damaged(snapshot_id)
 
     async def run(self) -> None:
         """Write snapshots when they are due or requested, trim the log, and save the recovery point; until
         cancelled."""
-        self._trim_at = trio.current_time() + CLEAN_S
-        if self.store.is_cleaning:
-            self.trim()
+        # A busy node can write snapshots without a pause, and each takes seconds. If the short jobs had to wait for
+        # that, the log would grow faster than it is trimmed. Nor does a snapshot wait for a long cleaning.
+        async with trio.open_nursery() as nursery:
+            start_supervised(nursery, "trimming the log", self._keep_trimming)
+            start_supervised(nursery, "saving the recovery point", self._keep_saving_recovery_point)
+            await self._keep_writing()
+
+    async def _keep_trimming(self) -> None:
         while True:
-            is_trim_due = trio.current_time() >= self._trim_at
-            with trio.move_on_after(CLEAN_REST_S if is_trim_due else CHECK_S):
+            if not self.store.is_cleaning:
+                with trio.move_on_after(CLEAN_S):
+                    await self._written.wait()
+            self._written = trio.Event()
+            self.trim()
+            await trio.sleep(CLEAN_REST_S)
+
+    async def _keep_saving_recovery_point(self) -> None:
+        while True:
+            await trio.sleep(CHECK_S)
+            self.store.save_recovery_point()
+
+    async def _keep_writing(self) -> None:
+        while True:
+            with trio.move_on_after(CHECK_S):
                 await self._wanted.wait()
             self._wanted = trio.Event()
-            self.store.save_recovery_point()
             if not self.is_disk_failing() and trio.current_time() > self._in_memory_used_at + KEPT_IN_MEMORY_S:
                 self._in_memory = None
             if self._promised:
                 await self._write_promised()
             elif self._is_due() and self._has_room() and not self.why_not_writable():
                 await self.take()
-            if trio.current_time() >= self._trim_at:
-                self._trim_at = trio.current_time() + CLEAN_S
-                self.trim()
 
     def _is_due(self) -> bool:
         newest = self.store.newest_snapshot
@@ -366,6 +393,7 @@ class Snapshots(SnapshotsOnRequest):
 
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
         is_rewrite = self.store.is_snapshot_damaged(snapshot_id)
+        self._hurry_bytes = self.store.size_limit() // 2
         try:
             await super()._write(snapshot_id, pinned)
         except StorageError as exc:
@@ -377,7 +405,7 @@ class Snapshots(SnapshotsOnRequest):
             self.on_rewritten()
         self._last_at = self.driver.environment.now()
         self._stagger = 1 + self.chance() / 2
-        self._trim_at = 0.0
+        self._written.set()
         self._wanted.set()
         self.driver.take(events.SnapshotCreated(snapshot_id, self.store.snapshot_size(snapshot_id)))
         self.driver.end_turn()
@@ -387,8 +415,6 @@ class Snapshots(SnapshotsOnRequest):
         if self.driver.loader.image.skipped:
             return  # a newer release can make sense of the records
         self.note_trimmed(self.store.clean(self.driver.environment.wall_ms()))
-        if self.store.is_cleaning:
-            self._trim_at = 0.0
 
     def note_trimmed(self, oldest: OffsetAndEpoch | None) -> None:
         """Tell the image and the core that the store has deleted everything before `oldest`; None if nothing."""

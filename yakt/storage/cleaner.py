@@ -31,6 +31,8 @@ MEASURED_MAX = 32
 """How many snapshots one piece looks up in the log. Each takes up to a millisecond."""
 DELETED_BYTES = 16 << 20
 """A piece deletes no further file after this many bytes, because the file system needs time for each block."""
+DELETED_SHARE = 0.25
+"""The files of deleted snapshots may wait for their removal while they are no larger than this share of the limit."""
 _OFFSET = attrgetter("offset")
 
 
@@ -75,7 +77,8 @@ class Cleaner:
     def clean(self, newest: SnapshotFile | None, now_ms: int) -> OffsetAndEpoch | None:
         """See `Store.clean`."""
         self.has_work = True
-        is_swept = self._snapshots.sweep(now_ms, THINNED_MAX, DELETED_BYTES)
+        size_limit = self.size_limit(newest)
+        is_swept = self._snapshots.sweep(now_ms, THINNED_MAX, DELETED_BYTES, size_limit * DELETED_SHARE)
         if (oldest := self._interrupted_trim()) is not None:
             logger.warning(
                 "the snapshot at the start of the log is missing, so the history now starts at the next snapshot",
@@ -96,7 +99,6 @@ class Cleaner:
             return self._trim_towards(expired, now_ms)
 
         # The size limit may cost log only when no snapshot is left to thin.
-        size_limit = self.size_limit(newest)
         if not self._thin(boundaries, size_limit, now_ms):
             return None
         if (oldest := self._oldest_within(size_limit)) is not None:

@@ -6,6 +6,7 @@ the name of a snapshot was complete once: if it is corrupt, it was changed later
 """
 
 import contextlib
+import math
 from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
@@ -320,7 +321,7 @@ class SnapshotFiles:
     # --- removing ---
 
     def retire(self, ids: Sequence[OffsetAndEpoch], now_ms: int) -> None:
-        """Delete snapshots, durably. Each can still be read for a minute, or as long as it is being downloaded."""
+        """Delete snapshots, durably. Each can still be read until `sweep` removes its file."""
         for snapshot_id in ids:
             name = fmt.snapshot_name(snapshot_id)
             self.disk.rename(name, name + fmt.DELETED, missing_ok=True)
@@ -342,18 +343,21 @@ class SnapshotFiles:
         self._known.pop(snapshot_id, None)
         self._listed = None
 
-    def sweep(self, now_ms: int, files_left: int, bytes_left: int) -> bool:
+    def sweep(self, now_ms: int, files_left: int, bytes_left: int, kept_bytes: float = math.inf) -> bool:
         """Remove the files of deleted snapshots that nobody has read for a minute, until either limit is used up.
 
-        Returns whether all of them are removed.
+        A busy node can delete many snapshots in a minute. So while the deleted ones have more than `kept_bytes`, those
+        that nobody has begun to download are removed at once. Returns whether all that are due are removed.
         """
         due = []
+        excess_bytes = self.deleted_bytes - kept_bytes
         for snapshot_id, deleted in self._deleted.items():
             if deleted.was_read:
                 deleted.was_read = False
                 deleted.due_ms = now_ms + DELETE_DELAY_MS
-            elif now_ms >= deleted.due_ms:
+            elif now_ms >= deleted.due_ms or (excess_bytes > 0 and snapshot_id not in self._ranges):
                 due.append(snapshot_id)
+                excess_bytes -= deleted.size
 
         for snapshot_id in due:
             if files_left <= 0 or bytes_left <= 0:
