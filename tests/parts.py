@@ -21,6 +21,7 @@ PARTS = {
         "tests/queries/",
         "tests/page/",
         "tests/kafka/test_repeated_forwarding.py",
+        "tests/kafka/test_returning_histories.py",
         "tests/soak/test_soak.py",
         "tests/server/",
         "tests/test_any_input.py",

@@ -154,7 +154,8 @@ async def test_only_so_many_brokers_catch_up_at_a_time_and_the_others_keep_their
             nursery.start_soon(fetch_into, answers, third, 3, 0)
     await fetch_into(answers, tool, -1, 0)
     assert [bool(one.records) for one in answers] == [True, False, False] * 3 + [True]
-    assert all(one.error_code == 0 and one.high_watermark > 1500 for one in answers)
+    assert all(one.error_code == 0 for one in answers)
+    assert [one.high_watermark for one in answers] == [-1] * 9 + [server.node.driver.high_watermark]
     [health] = await server.service.submit_all([parse("HEALTH")])
     assert "2 brokers are waiting for a slot to catch up with the log, the oldest for 3" in str(health.pairs["reasons"])
     await fetch_into([], first, 1, server.node.driver.high_watermark - 1)
@@ -232,12 +233,13 @@ async def test_an_encoded_piece_of_the_log_is_reused_after_later_commits(server,
     """Only a tool needs the high watermark of this moment."""
     await fill(server)
     answers: list[Any] = []
+    first_high_watermark = server.node.driver.high_watermark
     for broker in (1, 2, 3):
         await fetch_into(answers, await server.connect(), broker, 0)
         await register(server, broker)
     assert work == {"reads": 1, "encodings": 1}
     await fetch_into(answers, await server.connect(), -1, 0)
-    assert answers[-1].high_watermark == server.node.driver.high_watermark == answers[0].high_watermark + 3
+    assert answers[-1].high_watermark == server.node.driver.high_watermark == first_high_watermark + 3
 
 
 @pytest.mark.parametrize(

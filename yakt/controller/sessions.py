@@ -54,6 +54,8 @@ class BrokerSession:
     """When the session would have ended, if `extend` had not postponed the fencing. A heartbeat resets it."""
     postponed_from: float = math.inf
     """When the session would have ended without delayed connections. A heartbeat resets it too."""
+    reported_at: float = -math.inf
+    """When a heartbeat last set `applied_offset`. This time is on the node's clock, and not on that of the sessions."""
 
     @property
     def heartbeat_at(self) -> float:

@@ -5,15 +5,19 @@ import shutil
 import time
 from types import SimpleNamespace
 
+import attrs
 import pytest
 import trio
 
 from tests.kafka.lab.one_controller import brokers_on, in_thread
 from tests.kafka.lab.records import Records, segments_of
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
-from tests.support.cluster import ask, ok
+from tests.support.cluster import ask, find_leader, ok
 from tests.support.polling import until
 from yakt.batch import RecordBatch
+from yakt.lab.dev import processes
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.metadata.codec import encode
 from yakt.metadata.records import NoOpRecord
 from yakt.server.parts import new_uuid
@@ -47,6 +51,15 @@ async def is_fenced(node, broker):
 
 def snapshots_in(directory):
     return {path.name for path in directory.glob("__cluster_metadata-0/0*.checkpoint")}
+
+
+def loaded_snapshots(broker):
+    return set(re.findall(r"handleLoadSnapshot\(([\d-]+)\)", broker.log_path.read_text()))
+
+
+def first_published_end(broker):
+    """The end offset of the first state on which the broker's last process has acted."""
+    return int(re.findall(r"Publishing initial metadata at offset \D+(\d+)", broker.log_path.read_text())[-1]) + 1
 
 
 @pytest.mark.parametrize("version", [OLDEST, NEWEST])
@@ -90,11 +103,100 @@ async def test_only_a_starting_broker_gets_the_snapshot_and_it_never_uses_an_old
         assert await in_thread(records.read, "orders") == records.acknowledged["orders"]
         newest = max(snapshots_in(node.config.node.data))
         # If Kafka loaded this snapshot on top of the broker's own, it could lose SCRAM users.
-        loaded = re.findall(r"handleLoadSnapshot\(([\d-]+)\)", starting.log_path.read_text())
-        assert set(loaded) == {newest.removesuffix(".checkpoint")}
-        published = re.findall(r"Publishing initial metadata at offset \D+(\d+)", starting.log_path.read_text())
-        assert int(published[-1]) + 1 >= int(newest.partition("-")[0])
+        assert loaded_snapshots(starting) == {newest.removesuffix(".checkpoint")}
+        assert first_published_end(starting) >= int(newest.partition("-")[0])
 
         servers.start(running.id)
         await until(lambda: not segments_of(running, "deleted"), within_s=600)
         assert snapshots_in(running.data[0]) == set()
+
+
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+async def test_a_broker_that_meets_a_leader_before_its_first_commit_never_uses_an_old_retention(
+    kafka_tools, tmp_path, version
+):
+    """A voter and the broker miss a week. Another voter fails, so commits wait until the first has caught up."""
+    tools = kafka_tools(version)
+    properties = {FIRST_CHECK: "3600000", "log.retention.check.interval.ms": "100"}
+    configs, ports = for_brokers(dev_configs(tmp_path, nodes=3, base_port=0), 1)
+    async with open_cluster(configs, tmp_path, print) as servers:
+        node = servers.node(1)
+        broker = servers.add_broker(11, ports[11], tools.release, more=properties)
+        for process_id in 1, 2, 3, 11:
+            servers.start(process_id)
+        await processes.wait_serving([*servers.nodes.values(), broker], 300)
+        records = Records(SimpleNamespace(bootstrap=broker.address))
+        for topic in "orders", "expiring":
+            await ok(node, f"TOPIC CREATE {topic} assignment=[[11]] config.retention.ms=1000")
+        await in_thread(records.produce, "orders", "expiring")
+
+        broker.terminate()
+        await broker.wait_until("down")
+        node, _ = await find_leader(servers)
+        failing, lagging = (other for other in servers.nodes.values() if other is not node)
+        for server in lagging, failing:
+            await server.kill()
+        node.terminate()
+        await node.wait_until("down")
+        await in_thread(append_a_week_of_no_ops, node.config, last_epoch(node))
+        for server in node, failing:
+            servers.start(server.id)
+        await servers.wait_serving(node.id, failing.id)
+        await until(lambda: ask(node, "BROKER LIST"), lambda reply: reply[1].kind == "ok", within_s=600)
+        raised = await ok(node, "CONFIG SET topic/orders retention.ms=-1 timeout=120000")
+        await ok(node, "SNAPSHOT CREATE wait=true timeout=120000")
+        for server in failing, node:
+            await server.kill()
+
+        # The broker is already looking for a leader when there is one.
+        broker.more = properties | {FIRST_CHECK: "0", "initial.broker.registration.timeout.ms": "600000"}
+        starts = broker.log_path.read_text().count("[BrokerServer id=11] Starting broker")
+        servers.start(11)
+        await until(lambda: broker.log_path.read_text().count("[BrokerServer id=11] Starting broker") > starts)
+        for server in node, lagging:
+            servers.start(server.id)
+        with trio.fail_after(900):
+            await broker.wait_until("serving")
+        await until(lambda: all(int(path.stem) for path in segments_of(broker, "expiring")))
+        surviving = await in_thread(records.read, "orders")
+        print(f"{len(surviving)} of {len(records.acknowledged['orders'])} records survive")
+        assert surviving == records.acknowledged["orders"]
+        assert first_published_end(broker) > raised.pairs["offset"]
+
+
+def last_epoch(node):
+    return int((node.config.node.data / "__cluster_metadata-0/leader-epoch-checkpoint").read_text().split()[-2])
+
+
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+async def test_a_starting_broker_that_has_begun_to_replay_gets_no_newer_snapshot(kafka_tools, tmp_path, version):
+    """The broker loads the only snapshot. While it fetches a week of log, the node writes another, and restarts."""
+    tools = kafka_tools(version)
+    [config], ports = for_brokers(dev_configs(tmp_path, nodes=1, base_port=0), 1)
+    on_request = attrs.evolve(config.log, snapshot_bytes=2**40, snapshot_interval_ms=2**40)
+    async with open_cluster([attrs.evolve(config, log=on_request)], tmp_path, print) as servers:
+        node = servers.node(1)
+        servers.start(1)
+        await servers.wait_serving()
+        await ok(node, "CONFIG SET broker/ log.retention.ms=1000000000")
+        first = (await ok(node, "SNAPSHOT CREATE wait=true")).pairs["id"]
+        await node.kill()
+        await in_thread(append_a_week_of_no_ops, node.config, last_epoch(node))
+        servers.start(1)
+        await servers.wait_serving()
+
+        more = {"metadata.log.max.record.bytes.between.snapshots": str(2**40)}
+        broker = servers.add_broker(11, ports[11], tools.release, more=more)
+        servers.start(11)
+        await until(lambda: broker.log_path.exists() and "Publishing initial metadata" in broker.log_path.read_text())
+        servers.pause(11)
+        assert first_published_end(broker) < 24 * HOUR_RECORDS
+        await ok(node, "SNAPSHOT CREATE wait=true timeout=120000")
+        await node.kill()
+        servers.start(1)
+        await servers.wait_serving()
+        servers.resume(11)
+
+        with trio.fail_after(900):
+            await broker.wait_until("serving")
+        assert loaded_snapshots(broker) == {first}

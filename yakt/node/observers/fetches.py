@@ -26,12 +26,13 @@ from msgspec.structs import replace
 from yakt import budget
 from yakt.controller.downloads import SMALL_SIZE, Position, Response
 from yakt.errors import RefusedError
-from yakt.ids import NEVER, Epoch, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.ids import NEVER, Epoch, Instant, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.metadata.rows import BrokerRow
 from yakt.node.interface import FETCH_WAIT_MAX_MS, SharedResult, has_news
 from yakt.node.leadership import Leadership
 from yakt.node.observers.catch_up_slots import SLOTS, WAIT_MAX_S, CatchUpSlots
 from yakt.node.observers.foreign_brokers import ForeignBrokers, log_end_of
-from yakt.node.observers.returning_brokers import Offer, choose_offer
+from yakt.node.observers.returning_brokers import Offer, Progress, choose_offer
 from yakt.node.observers.shared_responses import Request, SharedResponses
 from yakt.node.replica.driver import Driver
 from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
@@ -77,7 +78,7 @@ class Observers:
             message = f"{limit} observers fetch from this node already; raise observers in [limits]"
             raise RefusedError("OVERLOADED", message, retry=True, details={"limit": "observers"})
         self.count += 1
-        return LogObserver(self)
+        return LogObserver(self, self._driver.environment.now())
 
     async def run(self, leadership: Leadership) -> None:
         """Release parked fetches until cancelled."""
@@ -107,16 +108,20 @@ class Observers:
 
         if not self.admit(request):
             return await self._redirect(observer, request, sent_at)
-        committed = core.leader_high_watermark or 0
+        committed = core.leader_high_watermark
         if not observer.was_current:  # A broker that serves clients needs no slot when a burst leaves it behind.
-            if committed - request.fetch_offset > BEHIND_RECORDS:
+            # A new leader does not know its high watermark yet, but its first commit will cover its whole log.
+            end_offset = core.log_end_offset if committed is None else committed
+            if end_offset - request.fetch_offset > BEHIND_RECORDS:
+                if committed is None:
+                    await self._park(request).wait()
                 return await self._answer_far_behind(observer, request, sent_at)
             observer.was_current = True
             self.slots.leave(observer)
         if has_news(request, committed) or request.max_wait_ms == 0:
             await budget.wait(budget.FETCHES)
         else:
-            await self._park(min(request.max_wait_ms, FETCH_WAIT_MAX_MS) / 1000).wait()
+            await self._park(request).wait()
         shared = self.respond(request)
         is_patient_replica = request.replica is not None and request.max_wait_ms >= FETCH_WAIT_MAX_MS
         has_committed = shared.message.error is Error.NONE and shared.message.high_watermark is not None
@@ -140,7 +145,8 @@ class Observers:
                     active.downloads.note_request(broker_id, _position_of(request), active.sessions.clock(now))
         return driver.core.admit_observer(now, request)
 
-    def _park(self, seconds: float) -> budget.Ticket:
+    def _park(self, request: FetchRequest) -> budget.Ticket:
+        seconds = min(request.max_wait_ms, FETCH_WAIT_MAX_MS) / 1000
         deadline, ticket = trio.current_time() + seconds, budget.Ticket(budget.FETCHES)
         self.parked.append((deadline, ticket))
         if deadline < self._parked_until.deadline:
@@ -178,7 +184,9 @@ class Observers:
         offer = Offer.LOG
         if request.replica is not None:
             broker = self._driver.loader.image.brokers.get(request.replica.id)
-            offer = choose_offer(broker, request.fetch_offset, self._driver.core.quorum.log)
+            applied_offset = None if broker is None else self._applied_offset(broker, observer.opened_at)
+            progress = Progress(request.fetch_offset, request.high_watermark, applied_offset)
+            offer = choose_offer(broker, progress, self._driver.core.quorum.log)
 
         if offer is Offer.SNAPSHOT:
             # The core offers its newest snapshot to an empty log. The broker's real log has passed all checks already.
@@ -189,7 +197,15 @@ class Observers:
         shared = await self._catch_up(observer, request, sent_at)
         if offer is Offer.LOG:
             return shared
-        return SharedResult(replace(shared.message, high_watermark=None), shared.size)
+        if shared.without_high_watermark is None:
+            shared.without_high_watermark = SharedResult(replace(shared.message, high_watermark=None), shared.size)
+        return shared.without_high_watermark
+
+    def _applied_offset(self, broker: BrokerRow, since: Instant) -> int | None:
+        """The offset in the broker's last heartbeat; None if no heartbeat has arrived after this time."""
+        active = self._driver.loader.active
+        session = None if active is None else active.sessions.get(broker.id, broker.epoch)
+        return None if session is None or session.reported_at <= since else session.applied_offset
 
     async def _catch_up(
         self, observer: "LogObserver", request: FetchRequest, sent_at: float
@@ -237,8 +253,11 @@ class Observers:
             # The leader or the snapshot may have changed during the wait.
             response = cast(FetchResponse, self._driver.answer_observer(request))
             if waiting.cancelled_caught and response.snapshot_id is not None:
-                # No high watermark: the observer would take it to cover records of its own that nobody has compared.
-                response = replace(response, snapshot_id=None, high_watermark=None)
+                response = replace(response, snapshot_id=None)
+        if request.replica is not None and response.diverging is None and response.snapshot_id is None:
+            # No high watermark: the broker would take it to cover records of its own that nobody has compared. And if
+            # this node has become the leader during a wait, nobody has asked how far behind the broker is.
+            response = replace(response, high_watermark=None)
         return SharedResult(response)
 
     async def fetch_snapshot(
@@ -296,7 +315,8 @@ def _position_of(request: Request) -> Position:
 class LogObserver:
     """Implements `yakt.node.interface.Observer`."""
 
-    def __init__(self, observers: Observers) -> None:
+    def __init__(self, observers: Observers, opened_at: Instant) -> None:
+        self.opened_at = opened_at
         self.was_current = False
         """Whether the observer has ever been close to the end of the log."""
         self.is_following = False
