@@ -47,7 +47,27 @@ class PropertiesFile:
 
 
 def read_file(path: Path) -> PropertiesFile:
-    """Read a properties file. Raises ValueError, whose message the caller prefixes with the file's name."""
+    """Read a client's properties file, without the invisible characters before its keys.
+
+    Raises ValueError, whose message the caller prefixes with the file's name.
+    """
+    data, encoding = _read(path)
+    return PropertiesFile(path, _INVISIBLE.sub(b"", data), is_unicode=encoding != "utf-8")
+
+
+def read_server_file(path: Path) -> str:
+    """The text of a file with which a Kafka server runs, exactly as Java reads it: each byte is one character.
+
+    Java keeps a byte order mark or a no-break space in the name that follows it, so the server ignores that line. To
+    remove the character would put a setting into effect that has never applied. No server starts with a file in UTF-16,
+    so such a file is a copy that an editor has saved, and is decoded. Raises ValueError, as `read_file` does.
+    """
+    data, encoding = _read(path)
+    return data.decode("latin-1" if encoding.startswith("utf-8") else "utf-8")
+
+
+def _read(path: Path) -> tuple[bytes, str]:
+    """The contents of a file, and the encoding that its first bytes show. UTF-16 and UTF-32 are converted to UTF-8."""
     try:
         with path.open("rb") as file:
             data = file.read(SIZE_MAX + 1)
@@ -57,7 +77,7 @@ def read_file(path: Path) -> PropertiesFile:
             data = data.decode(encoding).encode()
         if b"\0" in data:
             raise ValueError("it contains NUL bytes: save it as text in UTF-8")
-        return PropertiesFile(path, _INVISIBLE.sub(b"", data), is_unicode=encoding != "utf-8")
+        return data, encoding
     except OSError as exc:
         raise ValueError(f"cannot be read: {exc.strerror}") from None
     except ValueError as exc:
@@ -77,8 +97,8 @@ def parse(text: str) -> dict[str, str]:
 
 
 def read_properties(path: Path) -> dict[str, str]:
-    """The properties of a file as Java reads them.
+    """The properties of a server's file as Java reads them.
 
     Raises ValueError, whose message the caller prefixes with the file's name.
     """
-    return parse(read_file(path).as_java_reads_it())
+    return parse(read_server_file(path))

@@ -33,6 +33,7 @@ def convert(properties: Path, directory: Path) -> None:
     if translation.is_broker:
         lines.append(f"{broker_file}: written, with mode 0600: make sure that the broker's user can read it.")
     if not translation.is_controller:
+        lines += (f"warning: {warning}" for warning in translation.warnings)
         lines += steps.for_broker(server, broker_file)
     elif translation.has_combined_voters:
         lines += _report(server, node_file)

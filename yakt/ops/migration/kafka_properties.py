@@ -84,8 +84,14 @@ class Stored:
 class Translation:
     """Call `translate` once. That method and the constructor raise ConfigError if a migration is impossible."""
 
-    def __init__(self, properties: Mapping[str, str], source: str, java: Mapping[str, str] | None = None) -> None:
-        """`java` has the server's system properties."""
+    def __init__(
+        self,
+        properties: Mapping[str, str],
+        source: str,
+        java: Mapping[str, str] | None = None,
+        warnings: Sequence[str] = (),
+    ) -> None:
+        """`java` has the server's system properties. `warnings` are about the file; every ConfigError repeats them."""
         self._java = java or {}
         self._source = source
         self.properties = {key: value.strip(JAVA_BLANKS) for key, value in properties.items()}
@@ -97,7 +103,7 @@ class Translation:
         """What else has to be done or known before the move."""
         self.obstacles: dict[str, str] = {}
         """For each property with which a migration would fail or weaken security: why, and what to do."""
-        self.warnings = list(property_advice.platform_warnings(properties))
+        self.warnings = [*warnings, *property_advice.platform_warnings(properties)]
         self.checked: set[str] = set()
         """The keys of `left` for which `checks.py` can tell whether the operator has acted."""
         self.protocol = "PLAINTEXT"

@@ -16,6 +16,7 @@ from yakt.net.address import Address
 from yakt.ops.command_config.jaas_file import shown_path, system_properties
 from yakt.ops.garbled_properties import parse_without_stray_secrets
 from yakt.ops.migration.combined import directory_beside
+from yakt.ops.migration.ignored_lines import split_off_ignored_lines
 from yakt.ops.migration.kafka_properties import Stored, Translation
 from yakt.storage import format as fmt
 from yakt.storage import properties
@@ -39,8 +40,9 @@ def read_server(file: Path) -> KafkaServer:
     """Read and translate a server's properties. Raises ConfigError."""
     java = {name: shown_path(value) for name, value in system_properties().items()}  # The node's file is public.
     try:
-        text = properties.read_file(file).as_java_reads_it()
-        translation = Translation(parse_without_stray_secrets(text), str(file), java)
+        text = properties.read_server_file(file)
+        effective, ignored_lines = split_off_ignored_lines(text)
+        translation = Translation(parse_without_stray_secrets(effective), str(file), java, ignored_lines)
         log_dirs = [Path(os.path.realpath(one)) for one in (translation.data, *translation.log_dirs)]
     except ValueError as exc:
         raise ConfigError([f"{file}: {exc}"]) from None
