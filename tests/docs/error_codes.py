@@ -33,8 +33,7 @@ MEANINGS = {
     "newer controller must exist.",
     "NOT_FOUND": "There is no such HTTP route or file.",
     "NOT_LEADER": "The node is not the active controller and may not forward, or the active controller changed "
-    "before the commit. Nothing was "
-    "applied.",
+    "before the commit. Nothing was applied, unless the reply has `applied=maybe`.",
     "NO_LEADER": "The node found no active controller within `timeout=`. Nothing was applied.",
     "NO_REASSIGNMENT_IN_PROGRESS": "The partition is not being reassigned.",
     "OFFSET_COMPACTED": "The log no longer has this offset. `oldest=` is the first offset that it has.",

@@ -10,6 +10,7 @@ from tests.node.cluster import Cluster
 from tests.support.passes import crowd_of_lists
 from yakt.http.listener import serve
 from yakt.node.interface import Traffic
+from yakt.node.replica.request_groups import WRITES
 
 
 @pytest.fixture
@@ -80,3 +81,27 @@ async def test_a_committed_write_whose_reply_fails_is_reported_as_maybe_applied(
     assert (reply["code"], reply["applied"]) == ("OVERLOADED", "maybe")
     reply = await body_of(await send("GET", "/v1/brokers"))
     assert (reply["code"], reply["applied"]) == ("OVERLOADED", "no")
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body"),
+    [
+        ("PATCH", "/v1/brokers/1", {"rackId": "r", "brokerStatus": "FENCED"}),
+        ("POST", "/v1/topics", {"name": "other"}),
+        ("POST", "/v1/topics/t/partitions", {"partitionId": 1, "replicas": [1]}),
+    ],
+)
+async def test_no_refusal_after_a_write_says_that_nothing_was_applied(client, send, monkeypatch, method, path, body):
+    await client.say("BROKER REGISTER 1 host=h port=1 alive=true", "TOPIC CREATE t")
+    submit = client.service.submit_all
+
+    async def delete_all_after_a_write(requests):
+        results = await submit(requests)
+        if type(requests[0].command) in WRITES:
+            monkeypatch.setattr(client.service, "submit_all", submit)
+            await client.say("TOPIC DELETE t", "TOPIC DELETE other", "BROKER UNREGISTER 1")
+        return results
+
+    monkeypatch.setattr(client.service, "submit_all", delete_all_after_a_write)
+    reply = await body_of(await send(method, path, json.dumps(body)))
+    assert (reply["retry"], reply["applied"]) == (False, "maybe"), reply

@@ -16,6 +16,7 @@ from yakt.metadata.commands import Command
 from yakt.metadata.properties import PROPERTIES
 from yakt.metadata.queries import AdminCommand, CheckPermissions, ListFeatures, Query
 from yakt.metadata.request import THIS_NODE, Confirmation, Options, Origin, Request
+from yakt.node.errors import after_change
 from yakt.node.interface import MetadataService
 
 ServiceCommand: TypeAlias = Command | Query | AdminCommand
@@ -110,6 +111,12 @@ class ApiRequest:
         if self.parameters.get("read") != "local":
             await self.run_related(ListFeatures())
 
+    def reported(self, refusal: RefusedError) -> RefusedError:
+        """The refusal as the client gets it. Once this request has written something, that never says `applied=no`."""
+        if not self._has_written or refusal.maybe:
+            return refusal
+        return after_change(refusal, "a write of this request was applied", "check first what was applied")
+
     def _waiting_options(self) -> Options:
         waiting: dict[str, Value] = {key: self.parameters[key] for key in _WAITING if key in self.parameters}
         options = read_options(_STATUS, waiting, self.origin)[1]
@@ -135,23 +142,12 @@ class ApiRequest:
                 raise _by_field_name(command, refusal) from None
         (result,) = await self.service.submit_all((Request(command, origin, options).sharing(self._confirmation),))
         if isinstance(result, RefusedError):
-            raise _after_write(result) if self._has_written and result.retry else result
+            raise result
         if PROPERTIES[type(command)].way == "write":
             self._has_written |= not options.check
             if "warning" in result.pairs:
                 self.warnings.append(str(result.pairs["warning"]))
         return result
-
-
-def _after_write(refusal: RefusedError) -> RefusedError:
-    """Adapt a refusal for a request that has already written something, so that it does not claim that nothing was
-    applied.
-    """
-    message = f"a write of this request was applied, but what had to follow it failed: {refusal.message}"
-    hint = "check first what was applied"
-    return RefusedError(
-        refusal.code, message, kafka=refusal.kafka, hint=hint, retry=True, maybe=True, details=refusal.details
-    )
 
 
 def _by_field_name(command: msgspec.Struct, refusal: BadValueError) -> RefusedError:

@@ -165,7 +165,10 @@ class Application:
                     fields.check_names(field_names(spec.record))
             else:
                 refuse_dry_run_in_body(await read_text(request))
-            reply = await spec.handle(api_request, RouteInput(request.path_params, fields))
+            try:
+                reply = await spec.handle(api_request, RouteInput(request.path_params, fields))
+            except RefusedError as refusal:
+                raise api_request.reported(refusal) from None
             return _json_response(with_warnings(reply, api_request.warnings))
 
         return handle

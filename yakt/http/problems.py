@@ -49,7 +49,7 @@ _STATUS: Mapping[str, int] = {
 def status_of(refusal: RefusedError, *, forwards: bool = True) -> int:
     """The HTTP status; 400 for every code that has none of its own. `forwards`: the request had no `forward=false`."""
     if refusal.code == "NOT_LEADER":
-        return 503 if forwards else 421  # 503: the leader was lost and nothing was applied, so try again
+        return 503 if forwards else 421  # 503: the leader was lost, so try again
     return _STATUS.get(refusal.code, 400)
 
 

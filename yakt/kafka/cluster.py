@@ -125,7 +125,7 @@ def _replicas(
         return -1 if instant is None else wall_ms - int((statistics.now - instant) * 1000)
 
     def end_offset(replica: ReplicaStatistics) -> int:
-        if replica.id == statistics.me.id:
+        if replica.id == statistics.me.id and not replica.is_namesake:
             return statistics.log_end_offset
         return -1 if replica.end_offset is None else replica.end_offset
 

@@ -50,6 +50,7 @@ def remove_raft_voter(
         _check_leader(context)
         _check_voter(request.voter_id, request.voter_directory_id)
         _check_kraft_version("removing", context)
+        _check_not_joining(request.voter_id, context)
         return RemoveVoter(request.voter_id, request.voter_directory_id)
 
     return _change(command, wire.RemoveRaftVoterResponse)
@@ -123,6 +124,18 @@ def _check_leader(context: RequestContext) -> None:
 def _check_voter(node: int, directory: Uuid) -> None:
     if node < 0 or directory == ZERO_UUID:
         raise errors.invalid_request("The request needs the voter's node id, 0 or more, and its directory id.")
+
+
+def _check_not_joining(node: int, context: RequestContext) -> None:
+    """Refuse the first step of an automatic join, whose second step would be refused.
+
+    With controller.quorum.auto.join.enable, one of Kafka's controllers takes a voter with its own id for its lost disk.
+    It removes that voter, and then asks to be added. No tool has the client id of a Raft client.
+    """
+    if context.caller.client_id == f"raft-client-{node}":
+        raise errors.invalid_request(
+            f"Only a YAKt node can replace voter {node}: give this controller another node.id."
+        )
 
 
 def _check_listeners(listeners: Sequence[wire.RaftVoterListener], context: RequestContext) -> None:

@@ -35,6 +35,8 @@ class Properties(msgspec.Struct, frozen=True, gc=False):
     """Whether deciding the command takes milliseconds, so that other clients must be served between two such
     commands.
     """
+    may_split: bool = False
+    """Whether very many records are written as several operations, of which a failover may keep only the first ones."""
     waits: Callable[[Any], bool] | None = None
     """Returns whether the arguments of a command ask it to wait."""
     rows: Callable[[Any], int] | None = None
@@ -47,6 +49,7 @@ def _limit(command: Any) -> int:
 
 _WRITE = Properties("write", changes=True, is_forwarded=True)
 _KAFKA_WRITE = Properties("write", changes=True)  # Kafka's clients find the leader themselves
+_SPLIT_WRITE = msgspec.structs.replace(_WRITE, may_split=True)
 _QUERY = Properties("query")
 _LIST = Properties("query", rows=_limit)
 _AT_ONCE = Properties("admin")
@@ -64,7 +67,7 @@ PROPERTIES: Mapping[type, Properties] = {
     c.ReassignPartition: _WRITE,
     c.CancelReassignment: _WRITE,
     c.ElectLeader: _WRITE,
-    c.ElectPreferredLeaders: msgspec.structs.replace(_WRITE, is_costly=True),
+    c.ElectPreferredLeaders: msgspec.structs.replace(_SPLIT_WRITE, is_costly=True),
     c.AlterIsr: _WRITE,
     c.SetConfigs: _WRITE,
     c.DeleteConfigs: _WRITE,
@@ -76,12 +79,12 @@ PROPERTIES: Mapping[type, Properties] = {
     c.DeleteAcls: _WRITE,
     c.DeleteToken: _WRITE,
     c.SetFeatures: _WRITE,
-    c.RegisterBroker: _WRITE,
-    c.HeartbeatBroker: _WRITE,
+    c.RegisterBroker: _SPLIT_WRITE,
+    c.HeartbeatBroker: _SPLIT_WRITE,
     c.ChangeBroker: _WRITE,
-    c.UnregisterBroker: _WRITE,
-    c.FenceBroker: _WRITE,
-    c.DemoteBroker: _WRITE,
+    c.UnregisterBroker: _SPLIT_WRITE,
+    c.FenceBroker: _SPLIT_WRITE,
+    c.DemoteBroker: _SPLIT_WRITE,
     c.PromoteBroker: _WRITE,
     c.AllocateProducerIds: _WRITE,
     c.RegisterProducer: _WRITE,
@@ -89,14 +92,14 @@ PROPERTIES: Mapping[type, Properties] = {
     c.AddVoter: msgspec.structs.replace(_WRITE, is_slow=True),  # waits for the node to catch up
     c.RemoveVoter: _WRITE,
     c.DeleteTopicById: _KAFKA_WRITE,
-    c.AlterPartitions: _KAFKA_WRITE,
-    c.AssignDirectories: _KAFKA_WRITE,
+    c.AlterPartitions: msgspec.structs.replace(_KAFKA_WRITE, may_split=True),
+    c.AssignDirectories: msgspec.structs.replace(_KAFKA_WRITE, may_split=True),
     c.AlterConfigs: _KAFKA_WRITE,
     c.UpsertScramCredential: _KAFKA_WRITE,
     c.CreateToken: _KAFKA_WRITE,
     c.RenewToken: _KAFKA_WRITE,
     c.ExpireToken: _KAFKA_WRITE,
-    c.RegisterKafkaBroker: _KAFKA_WRITE,
+    c.RegisterKafkaBroker: msgspec.structs.replace(_KAFKA_WRITE, may_split=True),
     c.RegisterController: _KAFKA_WRITE,
     c.UnregisterController: _KAFKA_WRITE,
     c.Batch: _KAFKA_WRITE,

@@ -65,6 +65,7 @@ class ReasonCode(StrEnum):
     # Configurations and certificates
     VOTERS_DIFFER = auto()
     VOTERS_UNSAFE = auto()
+    BROKER_HAS_VOTER_ID = auto()
     LOOPBACK_ADVERTISED = auto()
     RELEASES_DIFFER = auto()
     SETTINGS_DIFFER = auto()

@@ -24,6 +24,22 @@ def timed_out(maybe: bool, message: str) -> RefusedError:
     return RefusedError("TIMEOUT", message, retry=True, maybe=maybe, hint=hint if maybe else "STATUS")
 
 
+def after_change(refusal: RefusedError, change: str, hint: str) -> RefusedError:
+    """Adapt the refusal of a command's later step, so that it does not say `applied=no`.
+
+    `change` is a clause that says what an earlier step has changed, or may have changed.
+    """
+    return RefusedError(
+        refusal.code,
+        f"{change}, but what had to follow it failed: {refusal.message}",
+        kafka=refusal.kafka,
+        hint=hint,
+        retry=refusal.retry,
+        maybe=True,
+        details=refusal.details,
+    )
+
+
 def read_only(source: str) -> RefusedError:
     """The error with which a read-only node answers a command that would change something."""
     message = f"this node only reads from {source}, and changes nothing"
@@ -39,6 +55,12 @@ def changed_before_confirmed() -> RefusedError:
     """The error for a command with a request id for which the old leader wrote nothing. An earlier attempt with the
     same id may have applied the command, and only the next leader can tell."""
     return timed_out(maybe=True, message="the leader changed before this was confirmed")
+
+
+def partly_committed(leader: int | None) -> RefusedError:
+    """The answer to a command that may have been written as several operations, of which the last one was lost."""
+    message = "the leader changed before all of this was committed; a part of it may have been applied"
+    return RefusedError("NOT_LEADER", message, hint="repeat it", retry=True, maybe=True, details={"leader": leader})
 
 
 def not_leader_any_more(leader: int | None) -> RefusedError:

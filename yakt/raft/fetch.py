@@ -433,7 +433,8 @@ def find_voter(
         return leader.followers.get(source)
 
     if replica is not None:
-        _find_observer(quorum, effects.now, leader, replica)
+        observer = _find_observer(quorum, effects.now, leader, replica)
+        observer.is_peer |= isinstance(source, int)
     return None
 
 

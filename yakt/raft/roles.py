@@ -172,6 +172,8 @@ class ReplicaProgress:
     lacks_room: bool = False
     is_displaced: bool = False
     """`is_displaced` and the four fields before it are copied from the replica's last Fetch."""
+    is_peer: bool = False
+    """Of an observer: it has fetched over a connection between nodes, which begins with a hello. A broker has not."""
 
 
 class ParkedFetch(msgspec.Struct):

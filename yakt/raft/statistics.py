@@ -39,7 +39,8 @@ class ReplicaStatistics(msgspec.Struct, frozen=True):
     """One replica as its leader sees it. What the leader does not know is None.
 
     `fell_back`: the replica's last fetch was below what it had acknowledged in this epoch. Its disk may have lost
-    records. `unlinked` are the voters that it has no connection to.
+    records. `unlinked` are the voters that it has no connection to. `is_namesake`: this observer is not a node, but has
+    the id of one. It is usually a broker with a wrong `node.id`, and must never be taken for that node's new disk.
     """
 
     id: NodeId
@@ -50,6 +51,7 @@ class ReplicaStatistics(msgspec.Struct, frozen=True):
     fell_back: bool = False
     trouble: Trouble | None = None
     unlinked: tuple[NodeId, ...] = ()
+    is_namesake: bool = False
 
 
 class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
@@ -217,14 +219,19 @@ def _trouble(quorum: Quorum, voter: NodeId, progress: ReplicaProgress, now: Inst
 
 def _observers(quorum: Quorum, leader: Leader, now: Instant) -> tuple[ReplicaStatistics, ...]:
     oldest = now - quorum.config.observer_session
+    node_ids = {*quorum.voters.ids, *(peer.id for peer in quorum.peer_info)}
     return tuple(
-        _replica(replica.id, replica.directory_id, progress)
+        _replica(
+            replica.id, replica.directory_id, progress, is_namesake=replica.id in node_ids and not progress.is_peer
+        )
         for replica, progress in sorted(leader.observers.items(), key=lambda item: item[0].id)
         if progress.last_fetch >= oldest
     )
 
 
-def _replica(id: NodeId, directory_id: Uuid | None, progress: ReplicaProgress) -> ReplicaStatistics:
+def _replica(
+    id: NodeId, directory_id: Uuid | None, progress: ReplicaProgress, *, is_namesake: bool = False
+) -> ReplicaStatistics:
     return ReplicaStatistics(
         id,
         directory_id,
@@ -232,4 +239,5 @@ def _replica(id: NodeId, directory_id: Uuid | None, progress: ReplicaProgress) -
         None if isinf(progress.last_fetch) else progress.last_fetch,
         None if isinf(progress.last_caught_up) else progress.last_caught_up,
         progress.fell_back,
+        is_namesake=is_namesake,
     )

@@ -13,8 +13,10 @@ from tests.kafka.lab.cluster import ask
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import NEWEST, OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import ToolResult, Tools
+from tests.support.polling import until
 from yakt.client.trio_client import open_client
 from yakt.config.settings import ClusterConfig, Config, QuorumConfig
+from yakt.errors import RefusedError
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs
@@ -170,3 +172,44 @@ async def test_a_controller_of_kafka_that_wants_a_vote_follows_without_one(
         finally:
             with trio.CancelScope(shield=True):
                 await processes.stop([controller], 20, lambda line: None)
+
+
+@pytest.mark.before_release
+async def test_a_broker_with_the_id_of_a_follower_serves_and_is_reported(kafka_tools, tmp_path):
+    tools = kafka_tools(NEWEST)
+    *places, spare = dev_configs(tmp_path, nodes=4, base_port=0)
+    three = ClusterConfig(spare.cluster.id, spare.cluster.voters[:3])
+    configs = [attrs.evolve(one, cluster=three, http=None, quorum=QuorumConfig(kraft_version=1)) for one in places]
+    servers = ",".join(str(config.line.advertised) for config in configs)
+    async with open_cluster(configs, tmp_path, lambda line: None) as cluster, trio.open_nursery() as nursery:
+        for node_id in cluster.nodes:
+            cluster.start(node_id)
+        await cluster.wait_serving()
+        async with open_client(servers) as client:
+            quorum = await until(partial(client.ask, "QUORUM SHOW"), lambda shown: shown.pairs["kraft_version"] == 1)
+            follower = next(node_id for node_id in cluster.nodes if node_id != quorum.pairs["leader"])
+            port = spare.kafka.listen.port
+            broker = KafkaController(
+                id=follower, port=port, voters=(), data=tmp_path / "kafka", release=tools.release,
+                log_path=tmp_path / "kafka.log", report=lambda line: None,
+                more={
+                    "process.roles": "broker",
+                    "listeners": f"PLAINTEXT://127.0.0.1:{port}",
+                    "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+                    "controller.quorum.bootstrap.servers": ",".join(str(one.kafka.advertised) for one in configs),
+                },
+            )  # fmt: skip
+            await trio.to_thread.run_sync(broker.format, tools, three.id)
+            broker.start(nursery)
+            try:
+                await processes.wait_serving([broker], WAIT_S)
+                health = (await client.ask("HEALTH")).pairs
+                assert (health["ready"], health["tolerates"], health["codes"]) == (True, 1, ["broker_has_voter_id"])
+                with pytest.raises(RefusedError, match="is taken by a broker"):
+                    await client.ask("QUORUM REPLACE", id=follower)
+
+                at_broker = ("--bootstrap-server", f"127.0.0.1:{port}", "--topic", "orders")
+                await trio.to_thread.run_sync(partial(tools, "console-producer", *at_broker, "--sync", stdin="x\n"))
+                assert (await trio.to_thread.run_sync(tools, "get-offsets", *at_broker)).strip() == "orders:0:1"
+            finally:
+                processes.kill_all([broker])

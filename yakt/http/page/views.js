@@ -168,7 +168,7 @@ export function quorumView(state) {
         const isUnknown = known === null && row.role === null; // without a leader, a node knows only its own role
         const role = row.role ?? (row._ === "observer" ? "observer" : "voter");
         const level = role === "leader" ? "lead" : silent ? "warn" : isUnknown ? "off" : "ok";
-        return h("tr", { key: `${row._}-${row.id}` }, h("th", { scope: "row" }, `Node ${row.id}`, row.id === status?.node && " (this node)"),
+        return h("tr", { key: `${row._}-${row.id}` }, h("th", { scope: "row" }, `${role === "broker" ? "Broker" : "Node"} ${row.id}`, role !== "broker" && row.id === status?.node && " (this node)"),
           h("td", {}, h("span", { class: `state ${level === "lead" ? "move" : level}` }, icon(level), silent ? `${role}, not fetching` : isUnknown ? "unknown" : role)),
           h("td", { class: "n" }, number(row.lag)), h("td", { class: "n" }, known === null || row.role === "leader" || row.last_fetch_ms === null ? "–" : duration(row.last_fetch_ms)),
           h("td", { class: "n less" }, number(row.end)), h("td", { class: "less mono" }, row.address ?? "–"));

@@ -128,7 +128,7 @@ export function silence(state) {
 
 /** How to bring a silent voter back; a command follows this text. The node may be running as an observer, with a new disk. */
 export const replacement = (voter, rows) =>
-  rows.some((row) => row._ === "observer" && row.id === voter.id)
+  rows.some((row) => row._ === "observer" && row.role !== "broker" && row.id === voter.id)
     ? "Its disk was replaced. To make it a voter again, run "
     : "Start the node. If its disk is lost, start it with an empty data directory and then run ";
 

@@ -25,6 +25,7 @@ from yakt.queries.degraded import stuck_reasons
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.queries.isr_history import IsrHistory
+from yakt.queries.voter_ids import brokers_with_voter_ids, voter_id_reason
 from yakt.raft.distances import LONG_LINK_S
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 from yakt.raft.trust.rules import SIDELINED, is_repair
@@ -84,6 +85,7 @@ class Explainer:
             voters=driver.core.voter_ids,
             isr_history=isr_history,
             refused=driver.refused_brokers.last if past is None else {},
+            with_voter_ids=self._brokers_with_voter_ids() if past is None else (),
         )
         return explain.entity(image, context, subject)
 
@@ -112,6 +114,15 @@ class Explainer:
         if active is None:
             return []
         return list(stuck_reasons(active.image, active.stuck_brokers(self.driver.environment.now())))
+
+    def voter_id_troubles(self) -> list[Reason]:
+        """Return a reason for each broker that has a voter's id. Only the active controller has any."""
+        return [voter_id_reason(broker_id) for broker_id in self._brokers_with_voter_ids()]
+
+    def _brokers_with_voter_ids(self) -> list[int]:
+        if self.driver.loader.active is None:
+            return []
+        return brokers_with_voter_ids(self.driver.loader.image, self.statistics(), self.settings.cluster_id)
 
     def repairing_voters(self) -> Iterator[Reason]:
         """Yield a reason for each voter that looks stopped, but is running and waits for the repair of its log."""

@@ -42,6 +42,7 @@ class LeaderLog:
         if self._driver.loader.active is not None:
             troubles += degraded_reasons(self._driver.loader.image)
             troubles += self._explainer.stuck_brokers()
+            troubles += self._explainer.voter_id_troubles()
         for trouble in troubles:
             if trouble not in self._troubles:
                 _warn(trouble)

@@ -12,12 +12,13 @@ from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.queries import EnsureVoter
 from yakt.metadata.request import DEFAULT_OPTIONS, ENSURE_EXTRA_MS, Options, Request
+from yakt.node.errors import after_change
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.voter_addition import ANSWER_S, PAUSE_S, add_voter
 from yakt.node.quorum.voter_replacement import may_pass, replace_voter
 
-_REQUESTS_OF_REPLACEMENT = 6
-"""The refused addition, three looks at the leader's replicas, and the two changes."""
+_REQUESTS_OF_REPLACEMENT = 7
+"""The refused addition, three looks at the leader's replicas, a dry run, and the two changes."""
 
 
 async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -> Result:
@@ -25,19 +26,36 @@ async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -
     deadline = trio.current_time() + _timeout_s(node, request.options)
     # With a request id, a step would be answered as the first time, whatever has happened to the voter since.
     request = msgspec.structs.replace(request, origin=msgspec.structs.replace(request.origin, request=""))
+    may_have_changed = False
     while True:
         result = await _change(node, request, wanted, deadline)
         if isinstance(result, Answer):
             return Answer({**result.pairs, "changed": True}, result.rows)
+
+        # From now on, no refusal may say `applied=no`. So this command must end before the node's own timeout does.
+        if result.maybe and not may_have_changed:
+            may_have_changed = True
+            deadline -= ANSWER_S
+
         if result.code == ("DUPLICATE_VOTER" if wanted.votes else "VOTER_NOT_FOUND"):
-            await node.confirm(_until(deadline, Options()))
-            driver = node.driver
-            return Answer({"offset": driver.loader.end_offset, "voters": list(driver.core.voter_ids), "changed": False})
+            try:
+                await node.confirm(_until(deadline, Options()))
+            except RefusedError as refusal:
+                result = refusal
+                break
+            voters = list(node.driver.core.voter_ids)
+            return Answer({"offset": node.driver.loader.end_offset, "voters": voters, "changed": may_have_changed})
+
         may_come = result.code == "VOTER_NOT_READY" and not request.options.check
+        may_succeed = may_come or may_pass(result)
         has_time = trio.current_time() + PAUSE_S + 2 * ANSWER_S + node.majority_delay_s < deadline
-        if not (may_come or may_pass(result)) or not has_time:
-            return result
+        if not may_succeed or not has_time:
+            break
         await trio.sleep(PAUSE_S)
+
+    if may_have_changed and not result.maybe:
+        return after_change(result, f"voter {wanted.id} may have been removed or added", "QUORUM SHOW")
+    return result
 
 
 def _timeout_s(node: LocalNode, options: Options) -> float:
@@ -57,10 +75,7 @@ async def _change(node: LocalNode, request: Request, wanted: EnsureVoter, deadli
     result = await add_voter(node, step(AddVoter(wanted.id, address=wanted.address)))
     if isinstance(result, Answer) or result.code != "DUPLICATE_VOTER":
         return result
-    try:
-        return await replace_voter(node, step(wanted), wanted.id)
-    except RefusedError as refusal:
-        return refusal
+    return await replace_voter(node, step(wanted), wanted.id)
 
 
 def _until(deadline: float, options: Options) -> Options:

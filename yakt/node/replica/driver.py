@@ -26,7 +26,7 @@ from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch
 from yakt.metadata.answers import Result
 from yakt.metadata.commands import HeartbeatBroker
 from yakt.metadata.records import RegisterControllerRecord
-from yakt.node.errors import changed_before_confirmed, no_leader, not_leader_any_more, timed_out
+from yakt.node.errors import changed_before_confirmed, no_leader, not_leader_any_more, partly_committed, timed_out
 from yakt.node.replica.deciding import Deciding
 from yakt.node.replica.decision_faults import DecisionFaults
 from yakt.node.replica.environment import Disk, Environment, Flush
@@ -195,6 +195,7 @@ class Driver:
             group.finish([_overloaded()] * len(group.requests))
             return
         group.queued_at = self.environment.now()
+        group.queued_offset = self.loader.end_offset
         self._queue.append(group)
         self._watch_deadline(group)
 
@@ -657,6 +658,8 @@ class Driver:
             if epoch is None:
                 message = "the outcome is unknown, because a snapshot has replaced that part of this node's log"
                 group.results[i] = timed_out(maybe=True, message=message)
+            elif epoch != group.epoch and group.may_be_split(i):
+                group.results[i] = partly_committed(self.leader_id)
             elif epoch != group.epoch:
                 group.results[i] = not_leader_any_more(self.leader_id)
         group.finish(group.results)

@@ -113,6 +113,7 @@ class Forwarding:
         def go_on(first: Sequence[Result]) -> None:
             later = WriteGroup(rest, group.deadline, lambda results: deliver([*first, *results]), check=group.check)
             later.queued_at = group.queued_at
+            later.queued_offset = group.queued_offset
             if self._environment.now() < group.deadline:
                 self._queue.append(later)
             else:

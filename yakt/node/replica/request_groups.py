@@ -38,6 +38,8 @@ WRITES = commands_that(lambda properties: properties.way == "write")
 QUERIES = commands_that(lambda properties: properties.way == "query")
 SLOW_WRITES = WRITES & commands_that(lambda properties: properties.is_slow)
 _CHEAP_WRITES = WRITES - SLOW_WRITES - commands_that(lambda properties: properties.is_costly)
+NEVER_SPLIT_RECORDS = 1000
+"""So few changes of partitions always fit into one operation (see `yakt.controller.record_writer`)."""
 
 
 class RequestGroupState(Enum):
@@ -89,6 +91,13 @@ class WriteGroup(msgspec.Struct, eq=False):
     state: RequestGroupState = RequestGroupState.QUEUED
     queued_at: float = 0.0
     """When this node queued the group."""
+    queued_offset: int = 0
+    """The end of the applied log at that time. The records of the group lie at this offset or after it."""
+
+    def may_be_split(self, i: int) -> bool:
+        """Whether command i may have been written as several operations. In doubt, the answer is yes."""
+        most_records = self.ends[i] - self.queued_offset
+        return PROPERTIES[type(self.requests[i].command)].may_split and most_records > NEVER_SPLIT_RECORDS
 
     def finish(self, results: Sequence[Result]) -> None:
         """Deliver the results, unless the group has been answered already, for example with a timeout."""

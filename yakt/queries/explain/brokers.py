@@ -25,6 +25,7 @@ from yakt.queries.explain.replicas import (
     unfencing,
 )
 from yakt.queries.in_words import numbers
+from yakt.queries.voter_ids import voter_id_reason
 
 BROKERS_MAX = 50
 """The maximum number of other brokers that are named."""
@@ -51,8 +52,12 @@ def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int
         refused = None if (known.offset if row is None else row.registered_offset) >= refused.end_offset else refused
     refusal = [] if refused is None else list(_refusal(context, refused))
     obstacles = [*refusal, *degraded.slow_link(context, broker_id)]
+    shared_id = list(_shared_id(context, broker_id))
     if row is not None:
-        return list(_registered(state, context, row, obstacles))
+        # A shared id does not keep a registered broker fenced, so it is not among the obstacles.
+        headline, *details = _registered(state, context, row, obstacles)
+        return [headline, *shared_id, *details]
+    obstacles += shared_id
     holds_replicas = bool(state.partition_table.count_of(broker_id))
     if closed is None and not obstacles and not holds_replicas:
         raise errors.unknown_broker(broker_id, state.end_offset, state.broker_ids())
@@ -67,6 +72,12 @@ def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int
             Lookup(f"PARTITION LIST broker={broker_id}"),
         ]
     return advice
+
+
+def _shared_id(context: ExplainContext, broker_id: int) -> Iterator[Advice]:
+    if broker_id in context.with_voter_ids:
+        text = voter_id_reason(broker_id).text
+        yield Finding(f"{text[0].upper()}{text[1:]}.")
 
 
 def _refusal(context: ExplainContext, refused: RefusedBroker) -> Iterator[Advice]:

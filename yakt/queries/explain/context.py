@@ -1,6 +1,6 @@
 """The inputs of EXPLAIN besides the image: sessions, refused registrations, and the past of a partition."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import ClassVar, Protocol
 
 import msgspec
@@ -83,6 +83,8 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     refused: Mapping[int, RefusedBroker] = {}
     stuck: Mapping[int, Response] = {}
     """The brokers that cannot fetch a batch in time. Only the leader knows them."""
+    with_voter_ids: Sequence[int] = ()
+    """The brokers whose id is also that of a voter. Only the leader knows them."""
     crashes: CrashDetector | None = None
     """None unless this node leads, and detects the crashes of brokers."""
 
