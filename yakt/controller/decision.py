@@ -144,7 +144,8 @@ class Decision(msgspec.Struct, gc=False):
     """The records of one operation, perhaps none, and the answer: its pairs without `offset=`, and its rows.
 
     `then` is called once the records are part of the leader's state, with the offset of the last one. `may_split` says
-    that more records than one operation may have can be written as several, each of which leaves a valid state.
+    that more records than one operation may have can be written as several, each of which leaves a valid state;
+    the command must then have `may_split` in `yakt.metadata.properties` too.
     `quorum` are records that the core is to write right after the others. `implied` counts the
     partitions that the records delete. `pairs` are complete only once all pieces have been read: a `warning` may
     depend on the records. `is_bulk` says that the records are alike and may be very many, and that `pairs` count them:
