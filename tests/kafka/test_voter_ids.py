@@ -15,6 +15,7 @@ from tests.support.polling import until
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.kafka import apis
+from yakt.kafka.fetch import read_fetch
 from yakt.kafka.messages import brokers, fetch, voters
 from yakt.node.quorum import health
 from yakt.node.quorum.leader_log import LeaderLog
@@ -109,6 +110,23 @@ async def test_health_check_explain_and_the_log_name_the_node_id(appear):
             log.check(trio.current_time())
             log.check(trio.current_time())
         assert [line["code"] for line in lines if "node.id" in line["event"]] == ["broker_has_voter_id"]
+
+
+async def test_a_broker_whose_log_has_diverged_is_no_node_either():
+    """Unlike the usual fetch, this one reaches the core with the broker's id."""
+    async with dynamic_quorum() as nodes:
+        driver = nodes.node(1).driver
+        await fetch_as(nodes, 2)
+        diverged = fetching(driver.core.epoch, driver.high_watermark + 5, driver.core.epoch)
+        driver.answer_observer(read_fetch(replace(diverged, replica_state=fetch.FetchReplicaState(2)), None))
+        assert await codes(nodes) == ["broker_has_voter_id"]
+
+
+async def test_an_unfenced_broker_is_reported_by_a_leader_from_which_it_has_not_fetched():
+    async with dynamic_quorum() as nodes:
+        await join(nodes, 2)
+        await ask(nodes, "QUORUM TRANSFER to=3")
+        assert "broker_has_voter_id" in await codes(nodes, at=3)
 
 
 async def test_the_warning_ends_when_the_broker_has_another_id():

@@ -7,6 +7,7 @@ from tests.kafka.harness import error_codes
 from tests.kafka.live_quorum import running
 from tests.node.cluster import Cluster, parse
 from tests.node.quorum.three_voters import ok, refused, start_new, three_voters
+from tests.support.polling import until
 from yakt.controller import record_writer, voters
 from yakt.errors import NotLeaderError
 from yakt.kafka import apis, dispatch
@@ -14,6 +15,7 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import topics
 from yakt.metadata import errors
 from yakt.node.errors import timed_out
+from yakt.node.leadership import Leadership
 from yakt.node.quorum import voter_replacement
 from yakt.node.replica import request_groups
 from yakt.raft.messages import FetchResponse
@@ -76,20 +78,58 @@ async def test_a_replacement_with_a_short_timeout_is_not_cut_off_by_the_nodes_ow
         assert (await refused(quorum, 2, "QUORUM REPLACE id=3 timeout=100")).maybe
 
 
+def lose_next_answer(monkeypatch, then=lambda: None):
+    """The next write is committed, but the node that has asked for it does not learn that."""
+    write = Leadership.write
+
+    async def lose_answer(self, request):
+        monkeypatch.setattr(Leadership, "write", write)
+        await write(self, request)
+        then()
+        return timed_out(maybe=True, message="the leader was lost before it answered")
+
+    monkeypatch.setattr(Leadership, "write", lose_answer)
+
+
 @pytest.mark.usefixtures("autojump_clock")
 async def test_ensure_does_not_deny_a_change_whose_answer_was_lost(monkeypatch):
     async with three_voters() as quorum:
-        leadership = type(quorum.servers[1].service.node.leadership)
-        write = leadership.write
-
-        async def lose_answer(self, request):
-            monkeypatch.setattr(leadership, "write", write)
-            await write(self, request)
-            return timed_out(maybe=True, message="the leader was lost before it answered")
-
-        monkeypatch.setattr(leadership, "write", lose_answer)
+        lose_next_answer(monkeypatch)
         pairs = (await ok(quorum, 1, "QUORUM ENSURE id=3 votes=false")).pairs
         assert (pairs["voters"], pairs["changed"]) == ([1, 2], True)
+
+
+@pytest.mark.usefixtures("autojump_clock")
+async def test_ensure_does_not_deny_such_a_change_if_it_then_finds_no_leader(monkeypatch):
+    async with three_voters() as quorum:
+        lose_next_answer(monkeypatch, then=lambda: quorum.kill(1))
+        write = Leadership.write
+
+        async def wait_for_the_loss(self, request):
+            result = await write(self, request)
+            await until(lambda: self.leader_id is None)
+            return result
+
+        monkeypatch.setattr(Leadership, "write", wait_for_the_loss)
+        refusal = await refused(quorum, 2, "QUORUM ENSURE id=3 votes=false")
+        assert (refusal.code, refusal.maybe) == ("NO_LEADER", True)
+
+
+def test_a_small_command_whose_records_are_lost_says_that_nothing_was_applied(monkeypatch):
+    monkeypatch.setattr(request_groups, "NEVER_SPLIT_RECORDS", 4)
+    cluster = Cluster()
+    old = cluster.elect()
+    old.write("BROKER REGISTER 1 host=h port=1 alive=true", "TOPIC CREATE t partitions=0")
+    cluster.settle()
+    asking = old.write("BROKER FENCE 1", timeout=60)
+    cluster.mail.clear()
+    old.is_up = False  # It is suspended.
+    cluster.elect()
+    cluster.run(1)
+    old.is_up = True
+    cluster.run(3)
+    assert asking.text.startswith("ERR NOT_LEADER")
+    assert "applied=no" in asking.text
 
 
 @pytest.mark.parametrize(
