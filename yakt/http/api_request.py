@@ -13,10 +13,10 @@ from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
 from yakt.metadata.answers import Answer, Value
 from yakt.metadata.commands import Command
+from yakt.metadata.errors import after_change
 from yakt.metadata.properties import PROPERTIES
 from yakt.metadata.queries import AdminCommand, CheckPermissions, ListFeatures, Query
 from yakt.metadata.request import THIS_NODE, Confirmation, Options, Origin, Request
-from yakt.node.errors import after_change
 from yakt.node.interface import MetadataService
 
 ServiceCommand: TypeAlias = Command | Query | AdminCommand

@@ -24,22 +24,6 @@ def timed_out(maybe: bool, message: str) -> RefusedError:
     return RefusedError("TIMEOUT", message, retry=True, maybe=maybe, hint=hint if maybe else "STATUS")
 
 
-def after_change(refusal: RefusedError, change: str, hint: str) -> RefusedError:
-    """Adapt the refusal of a command's later step, so that it does not say `applied=no`.
-
-    `change` is a clause that says what an earlier step has changed, or may have changed.
-    """
-    return RefusedError(
-        refusal.code,
-        f"{change}, but what had to follow it failed: {refusal.message}",
-        kafka=refusal.kafka,
-        hint=hint,
-        retry=refusal.retry,
-        maybe=True,
-        details=refusal.details,
-    )
-
-
 def read_only(source: str) -> RefusedError:
     """The error with which a read-only node answers a command that would change something."""
     message = f"this node only reads from {source}, and changes nothing"

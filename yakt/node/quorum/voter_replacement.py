@@ -22,7 +22,7 @@ from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Result, Value
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.request import Request
-from yakt.node.errors import after_change, timed_out
+from yakt.node.errors import timed_out
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.commands import leader_rows, wait_for_leader_s
 from yakt.node.quorum.health import observers_without_namesakes
@@ -82,7 +82,7 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
             if isinstance(result, Answer):
                 return result
             if result is not None and not may_pass(result):
-                return after_change(result, progress.change, "QUORUM SHOW") if progress.change else result
+                return errors.after_change(result, progress.change, "QUORUM SHOW") if progress.change else result
             if result is not None and result.maybe and not progress.change:
                 progress.change = f"voter {voter} may have been removed or added"
             await trio.sleep(PAUSE_S)

@@ -10,9 +10,9 @@ import trio
 from yakt.errors import RefusedError
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import AddVoter, RemoveVoter
+from yakt.metadata.errors import after_change
 from yakt.metadata.queries import EnsureVoter
 from yakt.metadata.request import DEFAULT_OPTIONS, ENSURE_EXTRA_MS, Options, Request
-from yakt.node.errors import after_change
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.voter_addition import ANSWER_S, PAUSE_S, add_voter
 from yakt.node.quorum.voter_replacement import may_pass, replace_voter
