@@ -65,7 +65,7 @@ PARTS = {
         "tests/ops/directory/",
         "tests/ops/init/",
         "tests/ops/setup/",
-        *_real("aged ignored_lines"),
+        *_real("aged"),
         *_real("check follow formatted from_kafka kraft_version migration moves same_answers shared_directory voters"),
     ),
     "companies": _real("company_acls company_combined company_id company_kerberos company_tls company_tokens"),

@@ -1,4 +1,4 @@
-"""Lines that Kafka ignores because of an invisible character. tests/kafka/real/test_ignored_lines.py runs Kafka."""
+"""Lines that Kafka ignores because of an invisible character. tests/kafka/real/test_from_kafka.py runs Kafka."""
 
 from pathlib import Path
 
