@@ -9,7 +9,7 @@ from tests.node.cluster import parse
 from yakt.ids import OffsetAndEpoch
 from yakt.kafka import apis
 from yakt.kafka.error_codes import ErrorCode
-from yakt.kafka.messages import fetch
+from yakt.kafka.messages import brokers, fetch
 from yakt.metadata.answers import Answer
 from yakt.metadata.commands import HeartbeatBroker
 from yakt.metadata.request import Request
@@ -142,6 +142,24 @@ async def test_a_broker_that_has_kept_running_gets_the_log(server, client, old_e
     assert await offered(client, old_end) == {"records"}
     await heartbeat(server, old_end - 1)
     assert await offered(client, old_end) == LOG
+
+
+async def test_a_serving_broker_that_reconnects_gets_the_high_watermark_after_its_next_heartbeat(server, old_end):
+    await heartbeat(server, old_end - 1)
+    client = await server.connect()
+    assert await offered(client, old_end) == {"records"}
+    await trio.sleep(0.01)
+    request = brokers.BrokerHeartbeatRequest(11, server.service.image.brokers.get(11).epoch, old_end - 1)
+    await (await server.connect()).ask(apis.BROKER_HEARTBEAT, 1, request)
+    assert await offered(client, old_end) == LOG
+
+
+async def test_a_broker_that_waits_for_a_slot_to_get_a_snapshot_learns_no_high_watermark(
+    server, client, old_end, monkeypatch
+):
+    monkeypatch.setattr(catch_up_slots, "SLOTS", 1)
+    await answer(await server.connect(), old_end, broker=12)
+    assert await offered(client, 0, last_epoch=0) == set()
 
 
 async def test_a_new_process_replays_nothing_old_while_the_previous_one_is_unfenced(server, old_end):

@@ -120,6 +120,12 @@ class History:
         if not has_replayed and raft.high_watermark > 0:
             assert raft.high_watermark >= self.end_at_start - BEHIND, "the broker acts on old metadata"
 
+    async def come_back_during_an_election(self):
+        await self.restart()
+        await self.elect()
+        for _ in range(2):  # The first response only names the new epoch.
+            await self.fetch()
+
     async def catch_up(self):
         await self._active()
         for _ in range(500):
@@ -151,6 +157,7 @@ async def test_a_broker_neither_acts_on_old_metadata_nor_gets_a_snapshot_on_top_
         weights = {
             history.fetch: 12, history.heartbeat: 5, history.write: 4, history.snapshot: 3, history.elect: 2,
             history.reconnect: 2, history.restart: 2, history.lose_a_response: 1, history.let_the_session_end: 1,
+            history.come_back_during_an_election: 1,
         }  # fmt: skip
         for step in random.choices(list(weights), list(weights.values()), k=80):
             print(step.__name__)
