@@ -18,7 +18,7 @@ export function table(key, caption, columns, rows) {
   const kinds = columns.map((column) => (Array.isArray(column) ? column : [column, null]));
   return h("div", { class: "scroll", key }, h("table", {},
     h("caption", {}, caption),
-    h("thead", {}, h("tr", {}, kinds.map(([title, kind]) => h("th", { scope: "col", class: kind }, title)))),
+    head(kinds),
     h("tbody", {}, rows.map(([name, [first, ...others]]) => h("tr", { key: name }, h("th", { scope: "row" }, first), others.map((cell, place) => h("td", { class: kinds[place + 1][1] }, cell)))))));
 }
 
@@ -55,3 +55,6 @@ export function tile(row) {
   const [level, word] = brokerStatus(row);
   return h("a", { key: row.id, href: `#broker/${row.id}`, class: `tile ${level}${isLagging(row) ? " lagging" : ""}`, title: `Broker ${row.id}, ${word}`, "aria-label": `Broker ${row.id}, ${word}` }, level !== "ok" && icon(isLagging(row) ? "wait" : level), row.id);
 }
+
+/** The head of a table. Each column is its title and its class. */
+export const head = (columns) => h("thead", {}, h("tr", {}, columns.map(([title, kind]) => h("th", { scope: "col", class: kind }, title))));

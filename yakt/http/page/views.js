@@ -3,7 +3,7 @@
 import { byWorstCondition, causes, isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
 import { TILES } from "./lists.js";
-import { link, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
+import { head, link, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
 import { leftoverAdvice, throttleSentence } from "./throttles.js";
 import { brokerState, brokerStatus, duration, fault, isSilent, many, moment, number, partitionCount, present, reasonsOf, replacement, sentence, silence, verdict } from "./words.js";
 
@@ -162,7 +162,7 @@ export function quorumView(state) {
       "table",
       {},
       h("caption", {}, `${known === null ? "As seen by this node, which knows of no active controller" : `Active controller: node ${known}`}, epoch ${number(quorum.pairs.epoch)}. High watermark: ${number(quorum.pairs.high_watermark)}.`),
-      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Node"), h("th", { scope: "col" }, "Role"), h("th", { scope: "col", class: "n" }, "Lag"), h("th", { scope: "col", class: "n" }, "Last fetch"), h("th", { scope: "col", class: "n less" }, "Log end offset"), h("th", { scope: "col", class: "less" }, "Address"))),
+      head([["Node"], ["Role"], ["Lag", "n"], ["Last fetch", "n"], ["Log end offset", "n less"], ["Address", "less"]]),
       h("tbody", {}, rows.map((row) => {
         const silent = known !== null && isSilent(row);
         const isUnknown = known === null && row.role === null; // without a leader, a node knows only its own role
@@ -193,7 +193,7 @@ export function topicsView(state, turn) {
   return [
     h("div", { class: "scroll", key: "table" }, h("table", {},
       h("caption", { class: "visually-hidden" }, "Topics by name, with the status of their partitions"),
-      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Topic"), h("th", { scope: "col", class: "n" }, "Partitions"), h("th", { scope: "col", class: "n less" }, "Replication"), h("th", { scope: "col" }, "Status"))),
+      head([["Topic"], ["Partitions", "n"], ["Replication", "n less"], ["Status"]]),
       h("tbody", {}, topics.rows.map((row) => h("tr", { key: row.name }, h("th", { scope: "row" }, link("topic", row.name)), h("td", { class: "n" }, number(row.partitions)), h("td", { class: "n less" }, row.replication), h("td", {}, topicCondition(state, row))))))),
     pager(topics, "topics", topics.search || topics.problems ? null : summary.topics, turn),
   ];
@@ -212,7 +212,7 @@ export function brokersView(state, turn) {
     tilesView(state),
     h("div", { class: "scroll", key: "table" }, h("table", {},
       h("caption", { class: "visually-hidden" }, "Brokers by id"),
-      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Broker"), h("th", { scope: "col" }, "State"), h("th", { scope: "col", class: "n" }, "Leaders"), h("th", { scope: "col", class: "n" }, "Replicas"), h("th", { scope: "col", class: "n less" }, "Out of sync"), h("th", { scope: "col", class: "less" }, "Rack"), h("th", { scope: "col", class: "less" }, "Address"))),
+      head([["Broker"], ["State"], ["Leaders", "n"], ["Replicas", "n"], ["Out of sync", "n less"], ["Rack", "less"], ["Address", "less"]]),
       h("tbody", {}, brokers.rows.map((row) => {
         const [level] = brokerStatus(row);
         return h("tr", { key: row.id }, h("th", { scope: "row" }, link("broker", row.id, `Broker ${row.id}`)), h("td", {}, sign(level, brokerState(row))), h("td", { class: "n" }, number(row.leads)), h("td", { class: "n" }, number(row.replicas)), h("td", { class: "n less" }, outOfSync(row)), h("td", { class: "less name" }, row.rack ?? "–"), h("td", { class: "less mono name" }, row.host ? `${row.host}:${row.port}` : "–"));
