@@ -232,7 +232,7 @@ def lowered_by_hand(retention_ms, restarted_ids=(11,), **settings):
     return world, directory
 
 
-@pytest.mark.parametrize(("has_provider", "restarted_ids"), [(False, [11]), (True, [11]), (True, [])])
+@pytest.mark.parametrize(("has_provider", "restarted_ids"), [(False, [11]), (True, [11])])
 @pytest.mark.slow_variants
 def test_a_retention_that_was_lowered_by_hand_and_in_the_directory_stops_no_broker(has_provider, restarted_ids):
     world, directory = lowered_by_hand(30 * DAY_MS, restarted_ids, has_provider=has_provider)
@@ -241,10 +241,41 @@ def test_a_retention_that_was_lowered_by_hand_and_in_the_directory_stops_no_brok
     assert ["30 days instead of 365 days" in warning for warning in world.warnings] == [True] * len(restarts)
 
 
-def test_another_brokers_own_override_does_not_make_an_edit_by_hand_a_loss():
+@pytest.mark.parametrize("is_meant", [True, False])
+@pytest.mark.slow_variants
+def test_an_edit_by_hand_with_which_no_broker_runs_yet_needs_a_decision_and_stops_no_broker(is_meant):
+    world, directory = lowered_by_hand(30 * DAY_MS, restarted_ids=[], has_provider=True)
+    assert f"repeat the command with --accept {RETENTION}" in world.apply(directory)
+    assert of_brokers(world.actions) == []
+    if is_meant:
+        assert done(world, directory, accept=[RETENTION]) == ROLL
+    else:
+        directory.retention_ms = 365 * DAY_MS
+        done(world, directory, overwrite=["b1", "b2", "b3", "n1"])
+    kept = {world.retentions_of(world.at(broker_id)).effective["retention.ms"] for broker_id in BROKER_IDS}
+    assert kept == {str(directory.retention_ms)}
+
+
+def test_a_new_password_in_the_providers_file_on_all_hosts_does_not_hide_the_loss_of_an_override():
+    world, directory = renewed(override_ms=365 * DAY_MS, retention_ms=7 * DAY_MS, has_provider=True)
+    world.override_ms = None
+    directory.retention_ms = f"{7 * DAY_MS}\npassword=new"
+    world.copy_by_hand(directory, BROKER_IDS)
+    assert "has lost an --override" in world.apply(directory)
+    assert of_brokers(world.actions) == []
+
+
+def test_the_broker_that_runs_with_an_edit_by_hand_is_found_among_many(monkeypatch):
+    monkeypatch.setattr("yakt.ops.apply.retention_guard.PEERS_MAX", 1)
+    world, directory = lowered_by_hand(30 * DAY_MS, restarted_ids=[13], has_provider=True)
+    assert done(world, directory) == ROLL[:2]
+
+
+def test_another_brokers_own_override_neither_confirms_an_edit_by_hand_nor_stops_a_broker():
     world, directory = lowered_by_hand(30 * DAY_MS)
     unit(world, 11).override_ms = 1000 * DAY_MS
-    assert done(world, directory) == ROLL[1:]
+    assert "the run has not restarted it" in world.apply(directory)
+    assert of_brokers(world.actions) == []
 
 
 @pytest.mark.parametrize("has_provider", [False, True])

@@ -82,3 +82,14 @@ def message(goal: Goal, broker: Server, findings: Mapping[str, str], state: str)
         f"4. Repeat the command with --empty-disk {broker.host}. The broker then copies all records again.\n"
         f"If you mean the new value, repeat the command with --accept {settings} instead."
     )
+
+
+def unconfirmed_edit(goal: Goal, broker: Server, findings: Mapping[str, str]) -> str:
+    """Why the run does not restart a broker whose unread files keep less than any broker is known to keep."""
+    return (
+        f"{broker}: the run has not restarted it, because a restart can delete records: {'; '.join(findings.values())}."
+        " The plan has not announced that, and no other broker is known to run with the new value. Either somebody "
+        "has copied that value to the host by hand, or the service has lost an --override that kept more. If you mean "
+        f"the new value, repeat the command with --accept {','.join(unaccepted(goal, findings))}. Otherwise, write "
+        "the present value into the broker's files in the directory, and repeat the command."
+    )

@@ -15,7 +15,7 @@ that are down, but restarts none. If a broker passes although it keeps less than
 value, which can only excuse a later start.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -28,7 +28,7 @@ from yakt.ops.apply.checks.broker_values import has_records, stored_values
 from yakt.ops.apply.checks.lost_records import announced_values
 from yakt.ops.apply.facts import Service, StoredDefaults
 from yakt.ops.apply.goal import Goal, Server, Setup
-from yakt.ops.apply.held_brokers import findings_of, how_to_stop, is_held, message, unaccepted
+from yakt.ops.apply.held_brokers import findings_of, how_to_stop, is_held, message, unaccepted, unconfirmed_edit
 from yakt.ops.apply.plan import Plan
 from yakt.ops.apply.ports import Brokers, Cluster, Hosts, NotYetError, Progress, ShorterRetentionError, StoppedError
 from yakt.ops.brokers.defaults import retention_values
@@ -202,9 +202,11 @@ class RetentionGuard:
             most = {**answer.effective, **most, **higher}
         return most
 
-    def _answers_of_peers(self, plan: Plan, brokers: Sequence[Server]) -> dict[Server, Retentions]:
+    def _answers_of_peers(
+        self, plan: Plan, brokers: Sequence[Server], asked_last: Container[Server] = ()
+    ) -> dict[Server, Retentions]:
         running = [peer for peer in plan.brokers if peer not in brokers and plan.facts.found[peer].is_running]
-        running.sort(key=lambda peer: self._unverified(peer) is not None)
+        running.sort(key=lambda peer: (self._unverified(peer) is not None, peer in asked_last))
         answers, _ = self._brokers.retentions(running[:PEERS_MAX], is_patient=False)
         return answers
 
@@ -218,21 +220,32 @@ class RetentionGuard:
         return {**announced_values(present, broker), **announced_values(self._shown_plan, broker)}
 
     def _announce_edits_by_hand(self, plan: Plan, broker: Server, before: Retentions) -> Values:
-        """Warn of the shorter retentions in files that the broker has not read yet, and return their values."""
+        """Warn of the shorter retentions in files that the broker has not read yet, and return their values.
+
+        The broker may instead keep more than its files because of an override, whose removal is a hidden shortening.
+        Only peers can tell the two apart. Raises ShorterRetentionError if none does.
+        """
         edits = list(hand_edits.intended_losses(plan, broker, before))
         if not edits:
             return {}
 
-        # The broker may also keep more than its files because of an override, whose removal is a hidden shortening.
-        overrides = [
-            hand_edits.overridden_values(plan.facts.found[peer], answer)
-            for peer, answer in self._answers_of_peers(plan, [broker]).items()
-        ]
+        found = plan.facts.found
+        edited = {peer for peer in plan.brokers if hand_edits.unread_keys(found[peer])}
+        answers = self._answers_of_peers(plan, [broker], asked_last=edited)
+        overrides = [hand_edits.overridden_values(found[peer], answer) for peer, answer in answers.items()]
+
         values = {}
+        unconfirmed = []
         for loss, value in edits:
-            if all(of_peer.get(loss.key) != before.effective[loss.key] for of_peer in overrides):
-                self._progress.warn(f"{broker}: its files were changed by hand, so that {describe_loss(loss)}")
-                values[loss.key] = value
+            if any(of_peer.get(loss.key) == before.effective[loss.key] for of_peer in overrides):
+                continue
+            self._progress.warn(f"{broker}: its files were changed by hand, so that {describe_loss(loss)}")
+            values[loss.key] = value
+            if all(answer.effective.get(loss.key) != value for answer in answers.values()):
+                unconfirmed.append(loss)
+
+        if unaccepted(self._goal, _in_words(unconfirmed)):
+            raise ShorterRetentionError(unconfirmed_edit(self._goal, broker, _in_words(unconfirmed)))
         return values
 
     # --- after a start
