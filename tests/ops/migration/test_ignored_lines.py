@@ -78,8 +78,15 @@ def test_a_byte_order_mark_hides_the_first_line_and_does_not_change_the_encoding
     assert load_config(NODE).super_users == {"User:ZoÃ«"}
 
 
+def test_a_byte_order_mark_with_which_no_server_starts_is_that_of_an_editors_copy(machine):
+    told = translate(machine, f"\ufeff{SERVER}\xa0log.retention.hours=1\n")
+    assert "(process.roles)" not in told
+    assert "(log.retention.hours)" in told
+    assert "log.retention.hours" not in read_by_broker()
+
+
 def test_the_error_about_a_missing_property_names_its_ignored_line(machine):
-    told = translate(machine, f"\ufeff{SERVER}", status=1)
+    told = translate(machine, f"\xa0{SERVER}", status=1)
     assert "process.roles is missing" in told
     assert "Kafka ignores line 1 (process.roles)" in told
 

@@ -1,5 +1,6 @@
 """Reads the properties file and the metadata directory of a Kafka server. Nothing is written, so the server may run."""
 
+import codecs
 import os
 from contextlib import ExitStack
 from pathlib import Path
@@ -36,13 +37,28 @@ class KafkaServer:
     snapshot_check: SnapshotCheck = attrs.Factory(SnapshotCheck)
 
 
+def _read_properties(file: Path, java: dict[str, str]) -> tuple[str, Translation]:
+    """The text as the server has read it, and its translation. Raises ValueError or ConfigError."""
+
+    def translate(text: str) -> tuple[str, Translation]:
+        effective, ignored_lines = split_off_ignored_lines(text)
+        return text, Translation(parse_without_stray_secrets(effective), str(file), java, ignored_lines)
+
+    text = properties.read_server_file(file)
+    try:
+        return translate(text)
+    except ConfigError:
+        if not text.startswith(codecs.BOM_UTF8.decode("latin-1")):
+            raise
+    # The byte order mark may hide a property without which no server starts. The file is then an editor's copy.
+    return translate(text.encode("latin-1").decode("utf-8-sig"))
+
+
 def read_server(file: Path) -> KafkaServer:
     """Read and translate a server's properties. Raises ConfigError."""
     java = {name: shown_path(value) for name, value in system_properties().items()}  # The node's file is public.
     try:
-        text = properties.read_server_file(file)
-        effective, ignored_lines = split_off_ignored_lines(text)
-        translation = Translation(parse_without_stray_secrets(effective), str(file), java, ignored_lines)
+        text, translation = _read_properties(file, java)
         log_dirs = [Path(os.path.realpath(one)) for one in (translation.data, *translation.log_dirs)]
     except ValueError as exc:
         raise ConfigError([f"{file}: {exc}"]) from None
