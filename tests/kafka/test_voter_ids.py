@@ -1,5 +1,6 @@
 """A broker that has a voter's id is served and reported, and is never taken for that voter's new disk."""
 
+import re
 from contextlib import asynccontextmanager
 
 import pytest
@@ -135,6 +136,21 @@ async def test_the_warning_ends_when_the_broker_has_another_id():
         await trio.sleep(RECENT_S + 1)
         await fetch_as(nodes, 12)
         assert await codes(nodes) == []
+
+
+@pytest.mark.parametrize("adviser", ["HEALTH", "the refusal"])
+async def test_a_lost_disk_can_be_replaced_after_the_broker_was_given_another_id_as_advised(adviser):
+    async with dynamic_quorum() as nodes:
+        await join(nodes, 2)
+        [advice] = (await ask(nodes, "HEALTH")).pairs["reasons"]
+        await trio.sleep(60)
+        nodes.kill(2)
+        await start_empty(nodes, 2)
+        await trio.sleep(3)
+        if adviser == "the refusal":
+            advice = (await ask(nodes, "QUORUM REPLACE id=2")).message
+        await ask(nodes, re.search(r"BROKER UNREGISTER \d+", advice)[0])
+        assert (await ask(nodes, "QUORUM REPLACE id=2")).pairs["voters"] == [1, 2, 3]
 
 
 async def test_the_warning_ends_when_the_voter_is_exchanged_as_advised():

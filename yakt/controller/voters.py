@@ -37,7 +37,7 @@ def _check_id(state: State, node: int) -> None:
     if broker is not None and broker.features:
         raise errors.conflict(
             f"id {node} is taken by a broker, and a broker with a voter's node.id does not start; start the node with "
-            "another id",
+            f"another id, or, if that broker is gone for good, run BROKER UNREGISTER {node}",
             hint=f"BROKER SHOW {node}",
         )
 

@@ -33,6 +33,7 @@ def voter_id_reason(broker_id: int) -> Reason:
     return Reason(
         ReasonCode.BROKER_HAS_VOTER_ID,
         f"broker {broker_id} has the node.id of voter {broker_id}, and can exit when that voter becomes the active "
-        "controller: if the broker has no data, give it an unused node.id and format it again; otherwise add a node "
-        f"with an unused id by QUORUM ADD, and then run QUORUM REMOVE id={broker_id}",
+        "controller: if the broker has no data, give it an unused node.id and format it again, and if it has "
+        f"registered, run BROKER UNREGISTER {broker_id}; otherwise add a node with an unused id by QUORUM ADD, and "
+        f"then run QUORUM REMOVE id={broker_id}",
     )
