@@ -50,7 +50,10 @@ async def test_lasting_writes_keep_the_files_within_the_bound_and_snapshots_are_
     async def keep_requesting():
         while True:
             snapshots.request()
-            await snapshots.wait_written(snapshots.applied_id())
+            wanted = snapshots.applied_id()
+            await snapshots.wait_written(wanted)
+            for position in 0, 6 * KB:
+                snapshots.store.read_snapshot(wanted, position, 6 * KB)
             await trio.sleep(WRITE_S)
 
     nursery.start_soon(snapshots.run)

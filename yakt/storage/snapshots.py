@@ -91,6 +91,8 @@ class SnapshotFiles:
         self._deleted: dict[OffsetAndEpoch, _Deleted] = {}
         self._served: dict[OffsetAndEpoch, File] = {}
         self._ranges: dict[OffsetAndEpoch, SnapshotRanges] = {}
+        self._partly_read: set[OffsetAndEpoch] = set()
+        """The snapshots whose last read has not reached their end."""
         self._is_download_checked = False
         self._download: tuple[OffsetAndEpoch, File] | None = None
         for name in disk.list(fmt.LOG_DIRECTORY):
@@ -241,12 +243,19 @@ class SnapshotFiles:
             self._deleted[snapshot_id].was_read = True
         ranges = self._ranges.setdefault(snapshot_id, SnapshotRanges(snapshot_id.epoch))
         try:
-            return ranges.read(file, position, max_bytes)
+            data = ranges.read(file, position, max_bytes)
         except Damage as damage:
             raise self.disk.corrupt(FileDamage(file.name, damage.reason, damage.position)) from None
 
+        if position + len(data) < file.size:
+            self._partly_read.add(snapshot_id)
+        else:
+            self._partly_read.discard(snapshot_id)
+        return data
+
     def _stop_serving(self, snapshot_id: OffsetAndEpoch) -> None:
         self._ranges.pop(snapshot_id, None)
+        self._partly_read.discard(snapshot_id)
         if (file := self._served.pop(snapshot_id, None)) is not None:
             file.close()
 
@@ -347,7 +356,7 @@ class SnapshotFiles:
         """Remove the files of deleted snapshots that nobody has read for a minute, until either limit is used up.
 
         A busy node can delete many snapshots in a minute. So while the deleted ones have more than `kept_bytes`, those
-        that nobody has begun to download are removed at once. Returns whether all that are due are removed.
+        that nobody is downloading are removed at once. Returns whether all that are due are removed.
         """
         due = []
         excess_bytes = self.deleted_bytes - kept_bytes
@@ -355,7 +364,7 @@ class SnapshotFiles:
             if deleted.was_read:
                 deleted.was_read = False
                 deleted.due_ms = now_ms + DELETE_DELAY_MS
-            elif now_ms >= deleted.due_ms or (excess_bytes > 0 and snapshot_id not in self._ranges):
+            elif now_ms >= deleted.due_ms or (excess_bytes > 0 and snapshot_id not in self._partly_read):
                 due.append(snapshot_id)
                 excess_bytes -= deleted.size
 
