@@ -169,6 +169,15 @@ async def test_a_new_process_replays_nothing_old_while_the_previous_one_is_unfen
     assert await offered(await server.connect(), old_end, high_watermark=-1) == {"records"}
 
 
+async def test_the_heartbeats_of_a_process_that_has_not_ended_do_not_count_for_its_successor(
+    server, client, old_end, monkeypatch
+):
+    monkeypatch.setattr(returning_brokers, "OUTDATED_RECORDS", 100)
+    await answer(client, old_end, high_watermark=-1)
+    await heartbeat(server, server.node.driver.core.log_end_offset - 1)
+    assert await offered(client, old_end, high_watermark=-1) == {"records"}
+
+
 async def test_tools_and_unregistered_observers_get_the_log(server, old_end):
     assert await offered(await server.connect(), old_end, broker=-1) == LOG
     assert await offered(await server.connect(), old_end, broker=12) == {"records"}
@@ -220,3 +229,12 @@ async def test_a_broker_that_is_far_behind_waits_for_a_new_leaders_first_commit_
         assert await offered(client, old_end, high_watermark=-1) == set()
         assert trio.current_time() >= asked_at + 0.5, "the broker would ask again without a pause"
     assert await offered(client, old_end, high_watermark=-1) == {"records"}
+
+
+async def test_a_leader_offers_no_snapshot_before_its_first_commit(server, client, old_end, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(Quorum, "current_high_watermark", lambda *_: None)
+        asked_at = trio.current_time()
+        assert await offered(client, 0, last_epoch=0) == set()
+        assert trio.current_time() >= asked_at + 0.5, "the broker would ask again without a pause"
+    assert "snapshot" in await offered(client, 0, last_epoch=0)

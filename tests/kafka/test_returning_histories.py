@@ -13,11 +13,13 @@ from tests.kafka.harness import find_address
 from tests.kafka.live_quorum import registration, running, write
 from tests.node.cluster import CLUSTER_ID, Node
 from tests.node.scrubbed import seeds
+from tests.node.trimming import SMALL_LOG
 from tests.support.polling import until
 from yakt.kafka import apis, fetch
 from yakt.kafka.messages import brokers
 from yakt.node.observers import fetches, returning_brokers
 from yakt.raft.messages import FetchResponse
+from yakt.storage.store import LogLimits
 
 BROKER = 11
 BEHIND, OUTDATED = 10, 15
@@ -52,7 +54,10 @@ class History:
         await write(self.nodes, self.random.choice((1, 12, 40)), await self._active())
 
     async def snapshot(self):
-        await self.nodes.servers[await self._active()].service.node.snapshots.take()
+        """In some histories, the retention is so small that the log is then trimmed past the broker's position."""
+        snapshots = self.nodes.servers[await self._active()].service.node.snapshots
+        await snapshots.take()
+        snapshots.trim()
 
     async def elect(self):
         """Restart the leader. Its successor often cannot commit, until a later step needs that."""
@@ -116,7 +121,12 @@ class History:
             return
 
         raft.on_fetch(answer)
-        assert not (has_replayed and raft.fetching), "a snapshot would go on top of the broker's state"
+        if raft.fetching is not None:
+            leader = self.nodes.node(raft.leader_id)
+            has_position = raft.end_offset > leader.store.start_offset
+            assert not (has_replayed and has_position), "a snapshot would go on top of the broker's state"
+            assert raft.fetching[0] == leader.store.newest_snapshot.id.offset
+            assert leader.driver.core.leader_high_watermark, "the broker would get nothing after the snapshot"
         if not has_replayed and raft.high_watermark > 0:
             assert raft.high_watermark >= self.end_at_start - BEHIND, "the broker acts on old metadata"
 
@@ -150,7 +160,7 @@ async def test_a_broker_neither_acts_on_old_metadata_nor_gets_a_snapshot_on_top_
         if not (history.are_voters_lagging and isinstance(message, FetchResponse) and message.records):
             send(node, to, message, correlation)
 
-    async with running() as nodes:
+    async with running(limits=SMALL_LOG if seed % 3 == 2 else LogLimits()) as nodes:
         history = History(nodes, version, random)
         monkeypatch.setattr(Node, "send", send_unless_lagging)
         await history.catch_up()

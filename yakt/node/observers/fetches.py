@@ -242,17 +242,22 @@ class Observers:
         self, observer: "LogObserver", request: FetchRequest, sent_at: float
     ) -> SharedResult[FetchResponse]:
         """Answer with the leader, the point where the logs diverge, or a snapshot to download, which needs a slot."""
+        core = self._driver.core
         await trio.lowlevel.checkpoint()
         await budget.wait(budget.FETCH_REQUESTS, is_begun=True)
         response = cast(FetchResponse, self._driver.answer_observer(request))
         if request.replica is not None and response.snapshot_id is not None:
             observer.was_current = False
+            if core.leader_high_watermark is None:
+                await self._park(request).wait()
             with trio.move_on_at(sent_at + BEHIND_WAIT_S) as waiting:
                 await self._wait_for_slot(observer, request.replica.id)
             await budget.wait(budget.FETCHES, is_begun=True)
             # The leader or the snapshot may have changed during the wait.
             response = cast(FetchResponse, self._driver.answer_observer(request))
-            if waiting.cancelled_caught and response.snapshot_id is not None:
+
+            # A broker acts on a snapshot at once. Before its first commit, a leader could send nothing that is later.
+            if waiting.cancelled_caught or core.leader_high_watermark is None:
                 response = replace(response, snapshot_id=None)
         if request.replica is not None and response.diverging is None and response.snapshot_id is None:
             # No high watermark: the broker would take it to cover records of its own that nobody has compared. And if

@@ -17,8 +17,9 @@ what it has sent on the present connection. A heartbeat that is later than the s
 because it has the offset that the broker has applied. Whether the broker is fenced tells nothing: a new process may
 start while the previous one still has a session.
 
-One case remains. Such an older broker reports no offset until it has loaded its first state. If that state is much
-older than both its registration and the newest snapshot, and it reconnects during the load, it gets that snapshot too.
+Two cases remain for such an older broker. It reports no offset until it has loaded its first state. If that state is
+much older than both its registration and the newest snapshot, and it reconnects during the load, it gets that snapshot
+too. And while another process with its id still sends heartbeats, those are taken for its own.
 """
 
 from enum import Enum, auto
@@ -52,17 +53,18 @@ class Progress(NamedTuple):
 
 def choose_offer(broker: BrokerRow | None, progress: Progress, log: RaftLog) -> Offer:
     """For a broker that is far behind, and whose log is a prefix of this one. `broker` is its registration, if any."""
-    reports = [offset for offset in (progress.high_watermark, progress.applied_offset) if offset is not None]
-    if any(offset > 0 for offset in reports):
+    # The fetch counts first, because the heartbeat may be that of an earlier process that has not ended yet.
+    replayed_offset = progress.applied_offset if progress.high_watermark is None else progress.high_watermark
+    if replayed_offset is not None and replayed_offset > 0:
         return Offer.LOG
-    if broker is None or not reports:
+    if broker is None or replayed_offset is None:
         return Offer.LOG_WITHOUT_HIGH_WATERMARK
 
-    # The broker has replayed nothing. Without a heartbeat, the registration may be that of an earlier process.
+    # The broker has replayed nothing. Unless a heartbeat says so too, the registration may be an earlier process's.
     newest = log.newest_snapshot
     missing_records = 0 if newest is None else newest.offset - progress.fetch_offset
     if newest is None or missing_records <= OUTDATED_RECORDS:
-        has_own_registration = progress.applied_offset is not None and progress.fetch_offset > broker.registered_offset
+        has_own_registration = progress.applied_offset == -1 and progress.fetch_offset > broker.registered_offset
         return Offer.LOG if has_own_registration else Offer.LOG_WITHOUT_HIGH_WATERMARK
 
     # A broker that has come near its registration may have got a high watermark, and be loading its first state.
