@@ -2,7 +2,7 @@
 
 from tests.ops.brokers.descriptions import described
 from yakt.metadata.queries import CheckCluster
-from yakt.ops.brokers.check import check_cluster
+from yakt.ops.brokers.check.verdict import check_cluster
 from yakt.ops.brokers.description import Inspection
 
 CLUSTER = described([[11, 12]], count=2)

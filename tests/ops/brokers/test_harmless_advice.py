@@ -13,7 +13,7 @@ from yakt.image.effective_configs import UNCLEAN_ELECTION, ConfigSource, Effecti
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, SUPPORTED
 from yakt.metadata.queries import CheckCluster
 from yakt.metadata.records import BrokerFeature
-from yakt.ops.brokers.check import check_cluster
+from yakt.ops.brokers.check.verdict import check_cluster
 from yakt.ops.brokers.description import PERMISSIONS, Doubt, Inspection
 from yakt.queries.check.advice import ALL_BROKERS, set_config
 from yakt.queries.check.facts import BrokerFacts, Facts

@@ -9,8 +9,8 @@ from yakt.kafka.client import KafkaRefusalError
 from yakt.kafka.messages import configs, replicas
 from yakt.metadata.certificates import Validity
 from yakt.net.address import Address
+from yakt.ops.brokers.check.inspection import answering_brokers, inspect_brokers
 from yakt.ops.brokers.description import Doubt
-from yakt.ops.brokers.inspection import answering_brokers, inspect_brokers
 
 BROKERS = {11: Address("b1", 9092)}
 CLUSTER_AUTHORIZATION_FAILED = 31

@@ -18,7 +18,7 @@ from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.ops.brokers import read_command
 from yakt.ops.brokers.broker_links import BrokerLinks
-from yakt.ops.brokers.node_copies import read_copies
+from yakt.ops.brokers.check.node_copies import read_copies
 from yakt.testing import KafkaCluster
 
 OUTDATED = "broker_properties_outdated"
@@ -28,7 +28,7 @@ YEAR = {HOURS: EffectiveConfig("8760", ConfigSource.STATIC)}
 @pytest.fixture(autouse=True)
 def _patient(monkeypatch):
     """A node that answers late is left out silently, which must not happen on a busy machine."""
-    monkeypatch.setattr("yakt.ops.brokers.node_copies.ANSWER_S", HANGS_S)
+    monkeypatch.setattr("yakt.ops.brokers.check.node_copies.ANSWER_S", HANGS_S)
 
 
 def test_only_a_copy_that_keeps_less_than_a_file_is_noted_until_the_advice_is_followed():

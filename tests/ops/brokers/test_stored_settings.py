@@ -15,10 +15,10 @@ from yakt.kafka.client import KafkaError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import cluster, configs
 from yakt.net.address import Address
-from yakt.ops.brokers import stored_settings
+from yakt.ops.brokers.check import stored_settings
+from yakt.ops.brokers.check.inspection import answering_brokers
+from yakt.ops.brokers.check.stored_settings import compare_servers
 from yakt.ops.brokers.description import CONTROLLER, Difference
-from yakt.ops.brokers.inspection import answering_brokers
-from yakt.ops.brokers.stored_settings import compare_servers
 
 pytestmark = pytest.mark.usefixtures("autojump_clock")
 CODE = "broker_state_differs"

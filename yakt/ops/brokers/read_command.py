@@ -25,16 +25,16 @@ from yakt.metadata.queries import CheckCluster, Explain
 from yakt.metadata.request import Request
 from yakt.net.address import Address
 from yakt.ops.brokers.broker_links import BrokerLinks, ContactLost, Unreachable
-from yakt.ops.brokers.check import check_cluster
+from yakt.ops.brokers.check.inspection import answering_brokers, inspect_brokers, inspect_disks
+from yakt.ops.brokers.check.node_copies import read_copies
+from yakt.ops.brokers.check.stored_settings import compare_servers
+from yakt.ops.brokers.check.verdict import check_cluster
 from yakt.ops.brokers.cluster_arguments import open_links
 from yakt.ops.brokers.description import DescribedCluster, Description, Inspection
-from yakt.ops.brokers.inspection import answering_brokers, inspect_brokers, inspect_disks
 from yakt.ops.brokers.liveness import Prober, supported_features
-from yakt.ops.brokers.node_copies import read_copies
 from yakt.ops.brokers.reader import describe_cluster
 from yakt.ops.brokers.reads import Reads, read_of
 from yakt.ops.brokers.replica_logs import ask_replicas
-from yakt.ops.brokers.stored_settings import compare_servers
 from yakt.queries.replica_logs import NOT_ASKED, ReplicaLogs
 
 _OPTIONS = {"--bootstrap-server": "the address of a broker, HOST:PORT", "--command-config": "a client properties file"}

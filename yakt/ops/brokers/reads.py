@@ -10,8 +10,8 @@ from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.entities import Entity
 from yakt.metadata.request import Request
+from yakt.ops.brokers.check.disk_findings import explain_volumes
 from yakt.ops.brokers.description import DescribedCluster, Inspection
-from yakt.ops.brokers.disk_findings import explain_volumes
 from yakt.ops.follow.quorum_rows import quorum_answer
 from yakt.queries import explain, what_if
 from yakt.queries.answer import answer

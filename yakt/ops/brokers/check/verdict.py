@@ -14,7 +14,7 @@ from yakt.metadata.permissions import Need, on_topic
 from yakt.metadata.queries import CheckCluster
 from yakt.metadata.records import BrokerFeature
 from yakt.metadata.retention import RETENTION_MS
-from yakt.ops.brokers import disk_findings, setting_findings, state_findings
+from yakt.ops.brokers.check import disk_findings, setting_findings, state_findings
 from yakt.ops.brokers.description import DEFAULT_REPLICATION, Description, Inspection, image_of
 from yakt.queries.check import Check
 from yakt.queries.check.facts import INTERNAL_TOPIC_SETTINGS, BrokerFacts, Facts

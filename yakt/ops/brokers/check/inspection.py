@@ -17,8 +17,8 @@ from yakt.net.address import Address
 from yakt.ops.brokers import defaults
 from yakt.ops.brokers.admin import log_dir_of
 from yakt.ops.brokers.broker_links import BrokerLinks
+from yakt.ops.brokers.check.disk_findings import full_directories
 from yakt.ops.brokers.description import AUTHORIZER, Description, Doubt, Inspection
-from yakt.ops.brokers.disk_findings import full_directories
 from yakt.ops.brokers.liveness import ask_briefly, ask_each, check_error
 
 

@@ -24,9 +24,9 @@ from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey
 from yakt.net.address import Address
 from yakt.ops.brokers.admin import QUORUM_REQUEST, chunks
 from yakt.ops.brokers.broker_links import DESCRIBE_CLUSTER, BrokerLinks
+from yakt.ops.brokers.check.node_copies import ANSWER_S
 from yakt.ops.brokers.description import CONTROLLER, MISSING, TIERED_STORAGE, Description, Difference, Doubt
 from yakt.ops.brokers.liveness import CATCH_UP_POLL_S, CATCH_UP_S, applied_end_offset, ask_each, check_error
-from yakt.ops.brokers.node_copies import ANSWER_S
 
 ROUNDS = 12
 PAUSE_STEP_S = 0.02
