@@ -3,14 +3,9 @@
 import json
 import re
 
-_UNFIT = re.compile(
-    "["
-    "\x00-\x1f\x7f-\x9f"  # control characters: they end lines, move cursors and start escape sequences
-    "\u00ad\u061c\u180e\u200b\u200e\u200f"  # invisible characters, and marks that turn the writing direction
-    "\u2028-\u202e\u2060-\u206f"  # line and paragraph separators, embeddings, overrides and isolates
-    "\ufeff\ufff0-\uffff\ud800-\udfff\U000e0000-\U000e0fff"  # byte order marks, halves of pairs, invisible tags
-    "]"
-)
+from yakt.quoting import UNPRINTABLE
+
+_UNFIT = re.compile(f"[{UNPRINTABLE}]")
 
 
 def printable(text: str) -> str:
