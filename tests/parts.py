@@ -47,7 +47,7 @@ PARTS = {
     ),
     "brokers": _real(
         "advice broker_configs broker_risks broker_snapshots catching_up config_advice dev dropped_configs files "
-        "levels tools trimmed_log"
+        "broker_setup levels tools trimmed_log"
     ),
     "advice": _real("older_advice pasted_advice"),
     "states": _real("http_routes long_absence restarted_brokers stuck_start"),

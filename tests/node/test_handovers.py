@@ -61,8 +61,9 @@ def run(cluster, seconds, brokers=(), unreachable=(), interval=2):
 
 
 def codes(cluster):
-    """The codes of HEALTH, which are the same at every node."""
+    """The codes of HEALTH, which are the same at every node. Each reason must name the brokers' setting too."""
     [reasons] = {tuple(unreached_voters(node.driver.loader.image, cluster.members)) for node in cluster.up()}
+    assert all("controller.quorum.voters" in reason.text for reason in reasons)
     return [reason.code for reason in reasons]
 
 

@@ -129,10 +129,12 @@ def unreached_voters(state: State, voters: Sequence[int]) -> list[Reason]:
     if not len(state.brokers):
         return []
     check = "`listen` and `advertised` in [kafka], the TLS and login settings, and the firewall"
+    setting = "controller.quorum.voters"
     if silent := [_name(state, voter) for voter in voters if voter in known.silent]:
         text = (
             f"no broker has reached the active controller for a whole session, on {' or '.join(silent)}: start the "
-            f"brokers, or if they are running, check {check}"
+            f"brokers, or if they are running, check that their {setting} has every voter, and on the nodes, "
+            f"check {check}"
         )
         reasons.append(Reason(ReasonCode.BROKERS_SILENT, text))
     for voter in voters:
@@ -140,7 +142,8 @@ def unreached_voters(state: State, voters: Sequence[int]) -> list[Reason]:
             text = (
                 f"{_name(state, voter)} handed over the leadership because no broker reached it, and the brokers then "
                 f"reached another node. Either all brokers were paused or cut off at that time, or they cannot connect "
-                f"to node {voter}: on that node, check {check}; then test it with QUORUM TRANSFER to={voter}"
+                f"to node {voter}: check its entry in the brokers' {setting}; on that node, check {check}; then test "
+                f"it with QUORUM TRANSFER to={voter}"
             )
             reasons.append(Reason(ReasonCode.VOTER_UNREACHED, text))
     return reasons

@@ -66,6 +66,7 @@ class ReasonCode(StrEnum):
     VOTERS_DIFFER = auto()
     VOTERS_UNSAFE = auto()
     BROKER_HAS_VOTER_ID = auto()
+    BROKER_ADDRESS_SHARED = auto()
     LOOPBACK_ADVERTISED = auto()
     RELEASES_DIFFER = auto()
     SETTINGS_DIFFER = auto()

@@ -89,6 +89,7 @@ def test_nothing_is_safe_while_a_dead_broker_is_not_fenced_yet(cluster, ask, fai
     status, [end], err = ask("whatif down brokers=12", *brokers)
     assert (status, end["safe"], err) == (5, False, "")
     assert "broker 14 is not fenced, but does not answer" in end["reasons"][0]
+    assert "advertised.listeners" in end["reasons"][0]
     if failure == "kill":
         status, _, err = ask("summary", *brokers)
         assert (status, "warning: broker 14 is not fenced" in err) == (0, True)
@@ -107,6 +108,19 @@ async def describe(cluster, alter):
         links.alter = alter
         await links.connect()
         return await describe_cluster(liveness.Prober(links))
+
+
+async def test_an_address_at_which_another_broker_answers_is_blamed_on_its_setting(cluster):
+    def alter(_, api, response):
+        if api is not liveness.METADATA:
+            return response
+        port = Address.parse(cluster.address(11)).port
+        brokers = (replace(one, port=port) if one.node_id == 12 else one for one in response.brokers)
+        return replace(response, brokers=tuple(brokers))
+
+    [doubt] = (await describe(cluster, alter)).doubts
+    assert "another broker answers" in doubt.text
+    assert "if broker 12 is running, check its advertised.listeners" in doubt.text
 
 
 @pytest.mark.parametrize(

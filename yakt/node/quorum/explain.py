@@ -21,10 +21,11 @@ from yakt.node.replica.driver import Driver
 from yakt.node.snapshots import OwnStore
 from yakt.past.log_rows import describe_offset
 from yakt.queries import explain
-from yakt.queries.degraded import stuck_reasons
+from yakt.queries.degraded import BROKERS_MAX, stuck_reasons
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.queries.isr_history import IsrHistory
+from yakt.queries.shared_addresses import SharedAddress, shared_addresses
 from yakt.queries.voter_ids import brokers_with_voter_ids, voter_id_reason
 from yakt.raft.distances import LONG_LINK_S
 from yakt.raft.statistics import ReplicaStatistics, Statistics
@@ -86,6 +87,7 @@ class Explainer:
             isr_history=isr_history,
             refused=driver.refused_brokers.last if past is None else {},
             with_voter_ids=self._brokers_with_voter_ids() if past is None else (),
+            shared_addresses=self._shared_addresses() if past is None else (),
         )
         return explain.entity(image, context, subject)
 
@@ -123,6 +125,14 @@ class Explainer:
         if self.driver.loader.active is None:
             return []
         return brokers_with_voter_ids(self.driver.loader.image, self.statistics(), self.settings.cluster_id)
+
+    def address_troubles(self) -> list[Reason]:
+        """Return the reasons about brokers that advertise the same address. Only the active controller has any."""
+        return [shared.reason for shared in self._shared_addresses()[:BROKERS_MAX]]
+
+    def _shared_addresses(self) -> list[SharedAddress]:
+        active = self.driver.loader.active
+        return [] if active is None else shared_addresses(active.image, active.sessions, self.settings.cluster_id)
 
     def repairing_voters(self) -> Iterator[Reason]:
         """Yield a reason for each voter that looks stopped, but is running and waits for the repair of its log."""

@@ -43,6 +43,7 @@ class LeaderLog:
             troubles += degraded_reasons(self._driver.loader.image)
             troubles += self._explainer.stuck_brokers()
             troubles += self._explainer.voter_id_troubles()
+            troubles += self._explainer.address_troubles()
         for trouble in troubles:
             if trouble not in self._troubles:
                 _warn(trouble)

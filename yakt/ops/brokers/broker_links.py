@@ -72,6 +72,10 @@ class ContactLost(YaktError):  # noqa: N818
     exit_status = UNKNOWN
 
 
+class OtherClusterError(KafkaRefusalError):
+    """The broker at an address belongs to another cluster."""
+
+
 class BrokerLinks:
     """At most one connection for each address. Tasks may share this object; requests to one broker take turns.
 
@@ -243,7 +247,7 @@ class BrokerLinks:
             if self.cluster_id is None:
                 self.cluster_id = found
             elif found != self.cluster_id:
-                raise KafkaRefusalError(
+                raise OtherClusterError(
                     f"{address} is a broker of cluster {printable(str(found))}, not of {printable(self.cluster_id)}: "
                     "name the right brokers with --bootstrap-server"
                 )

@@ -22,6 +22,7 @@ from yakt.metadata import records as r
 from yakt.metadata.certificates import Validity
 from yakt.metadata.directories import LOST, MIGRATING, directory_of_broker
 from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION
+from yakt.metadata.findings import Risk
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
@@ -36,6 +37,8 @@ AUTHORIZER = "authorizer.class.name"
 REPLICA_LAG = "replica.lag.time.max.ms"
 TIERED_STORAGE = "remote.log.storage.system.enable"
 DEFAULT_REPLICATION = "default.replication.factor"
+VOTERS = "controller.quorum.voters"
+BOOTSTRAP_SERVERS = "controller.quorum.bootstrap.servers"
 PERMISSIONS = "the user in --command-config needs Describe and DescribeConfigs on the cluster and on all topics"
 CONFLUENT_METADATA_VERSION = "confluent.metadata.version"
 """Confluent Server reports this feature instead of metadata.version, with levels of its own. A verdict uses the level
@@ -77,7 +80,20 @@ class Quorum:
         self.addresses = {
             node.node_id: Address(at.host, at.port) for node in response.nodes for at in node.listeners[:1]
         }
+        self.listeners = {node.node_id: {Address(at.host, at.port) for at in node.listeners} for node in response.nodes}
+        """All addresses of each voter, of which `addresses` has the first."""
+        self.observer_fetched_ms: dict[int, int] = {}
+        """Like `fetched_ms`, for the observers that have an id. A broker with a new disk is listed twice."""
+        for observer in sorted(state.observers, key=lambda one: one.last_fetch_timestamp):
+            if observer.replica_id >= 0:
+                self.observer_fetched_ms[observer.replica_id] = observer.last_fetch_timestamp
         self.reports: Reports = voter_reports(quorum_answer(response, 0, 0).rows)
+
+    def fetched_within(self, age_ms: int) -> set[int]:
+        """The ids of the servers whose last fetch is at most this old. A combined server fetches as a voter."""
+        since_ms = self.fetched_ms.get(self.leader, inf) - age_ms
+        servers = self.fetched_ms | self.observer_fetched_ms
+        return {server for server, fetched_ms in servers.items() if fetched_ms >= since_ms}
 
 
 class Description(msgspec.Struct, frozen=True, kw_only=True):
@@ -137,6 +153,14 @@ class Difference(NamedTuple):
     values: Mapping[int, str | None]
 
 
+class Misaddressed(NamedTuple):
+    """Why a running broker cannot be reached at the address that it advertises. `trouble` follows that address."""
+
+    risk: Risk
+    address: Address
+    trouble: str
+
+
 class Inspection(msgspec.Struct, kw_only=True):
     """What brokers have told about themselves, by their ids. A broker that has not told something is missing there."""
 
@@ -152,6 +176,9 @@ class Inspection(msgspec.Struct, kw_only=True):
     topic_sizes: dict[tuple[int, str], Mapping[str, int]] = {}
     """The bytes of each topic, by broker and directory."""
     certificates: dict[int, Validity] = {}
+    misaddressed: dict[int, Misaddressed] = {}
+    accepts: dict[Address, bool] = {}
+    """Whether addresses of controllers accept connections from this machine. One that has timed out is missing."""
     differences: list[Difference] = []
     doubts: list[Doubt] = []
 

@@ -94,6 +94,11 @@ async def ask_each(
     return dict(sorted(doubts.items()))
 
 
+def _with_address_hint(doubt: Doubt, broker_id: int) -> Doubt:
+    """The doubt about a broker that was not found at its address, with the setting that gives this address."""
+    return doubt._replace(text=f"{doubt.text}; if broker {broker_id} is running, check its advertised.listeners")
+
+
 async def applied_end_offset(links: BrokerLinks, address: Address) -> int:
     """The offset below which a broker has applied the metadata log. Raises KafkaError."""
     response: ApiVersionsResponse = await ask_briefly(links, address, apis.API_VERSIONS, _VERSIONS)
@@ -155,6 +160,7 @@ class Prober:
         links = self.links
         asked = await self._unfenced(source) if asks_each_broker else {}
         silent = await ask_each(asked, lambda _, address: ask_briefly(links, address, METADATA, ONLY_BROKERS))
+        silent = {broker_id: _with_address_hint(doubt, broker_id) for broker_id, doubt in silent.items()}
         quorum, doubt = None, None
         try:
             quorum = await self._quorum(source)

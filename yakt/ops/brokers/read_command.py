@@ -25,10 +25,12 @@ from yakt.metadata.queries import CheckCluster, Explain
 from yakt.metadata.request import Request
 from yakt.net.address import Address
 from yakt.ops.brokers.broker_links import BrokerLinks, ContactLost, Unreachable
+from yakt.ops.brokers.check.addresses import find_misaddressed, try_addresses
 from yakt.ops.brokers.check.inspection import answering_brokers, inspect_brokers, inspect_disks
 from yakt.ops.brokers.check.node_copies import read_copies
 from yakt.ops.brokers.check.stored_settings import compare_servers
 from yakt.ops.brokers.check.verdict import check_cluster
+from yakt.ops.brokers.check.voter_lists import addresses_to_try
 from yakt.ops.brokers.cluster_arguments import open_links
 from yakt.ops.brokers.description import DescribedCluster, Description, Inspection
 from yakt.ops.brokers.liveness import Prober, supported_features
@@ -109,12 +111,15 @@ async def _describe(arguments: argparse.Namespace, read: Read) -> tuple[Descript
 
 async def _check(arguments: argparse.Namespace, question: CheckCluster) -> Answer:
     async with open_links(arguments, "yakt") as links:
-        description = await describe_cluster(Prober(links))
+        prober = Prober(links)
+        description = await describe_cluster(prober)
         answering = answering_brokers(description)
         supported = await supported_features(links, answering)
         inspection = await inspect_brokers(links, answering, question.examples)
         compared = {} if Risk.BROKER_STATE_DIFFERS in question.ignore else answering
         await _add_comparisons(links, description, compared, inspection)
+        inspection.accepts = await try_addresses(addresses_to_try(description, inspection))
+        inspection.misaddressed = await find_misaddressed(prober, description)
     for caveat in description.caveats:
         complain(f"yakt: warning: {caveat}")
     return check_cluster(description, supported, inspection, question, time.time())

@@ -127,6 +127,9 @@ def _registered(
     yield from obstacles
     if row.fenced and not obstacles:
         yield from unfencing(state, context, row)
+    for shared in context.shared_addresses:
+        if row.id in shared.broker_ids:
+            yield Finding(f"{shared.reason.text[0].upper()}{shared.reason.text[1:]}.")
     yield from degraded.of_broker(state, context, row)
     if row.is_cordoned:
         yield Finding("It gets no new replicas: all its log directories are cordoned (cordoned.log.dirs).")
@@ -198,7 +201,8 @@ def _crash_detection(context: ExplainContext, row: BrokerRow) -> Iterator[Findin
     else:
         yield Finding(
             f"Crash detection does not work for it now: its heartbeats come from {host}, where no port that only this "
-            "broker has registered is known to accept connections. If that lasts, look for a firewall, NAT or a proxy."
+            "broker has registered is known to accept connections. If that lasts, look for a wrong port in its "
+            "advertised.listeners, a firewall, NAT or a proxy."
         )
     if others := [other for other in sorted(unfenced) if other != row.id and not crashes.watched_ports(other)]:
         more = f" and {len(others) - BROKERS_MAX} more" if len(others) > BROKERS_MAX else ""

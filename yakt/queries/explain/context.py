@@ -16,6 +16,7 @@ from yakt.metadata.rows import BrokerRow
 from yakt.metadata.settings import ControllerSettings
 from yakt.queries.isr_history import IsrHistory
 from yakt.queries.replica_logs import ReplicaLogs
+from yakt.queries.shared_addresses import SharedAddress
 
 
 class KnownSession(Protocol):
@@ -85,6 +86,8 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """The brokers that cannot fetch a batch in time. Only the leader knows them."""
     with_voter_ids: Sequence[int] = ()
     """The brokers whose id is also that of a voter. Only the leader knows them."""
+    shared_addresses: Sequence[SharedAddress] = ()
+    """The addresses that several running brokers advertise. Only the leader knows them."""
     crashes: CrashDetector | None = None
     """None unless this node leads, and detects the crashes of brokers."""
 

@@ -18,7 +18,7 @@ from yakt.ops.brokers import defaults
 from yakt.ops.brokers.admin import log_dir_of
 from yakt.ops.brokers.broker_links import BrokerLinks
 from yakt.ops.brokers.check.disk_findings import full_directories
-from yakt.ops.brokers.description import AUTHORIZER, Description, Doubt, Inspection
+from yakt.ops.brokers.description import AUTHORIZER, BOOTSTRAP_SERVERS, VOTERS, Description, Doubt, Inspection
 from yakt.ops.brokers.liveness import ask_briefly, ask_each, check_error
 
 
@@ -67,7 +67,8 @@ class _Inspector:
         self.found = Inspection()
 
     async def read_settings(self, broker_id: int, address: Address) -> None:
-        resource = configs.DescribeConfigsResource(BROKER_CONFIG, str(broker_id), (*defaults.KEYS, AUTHORIZER))
+        keys = (*defaults.KEYS, AUTHORIZER, VOTERS, BOOTSTRAP_SERVERS)
+        resource = configs.DescribeConfigsResource(BROKER_CONFIG, str(broker_id), keys)
         request = configs.DescribeConfigsRequest((resource,), include_synonyms=True)
         response = await ask_briefly(self._links, address, apis.DESCRIBE_CONFIGS, request)
         self._read_certificate(broker_id, address)

@@ -14,7 +14,7 @@ from yakt.metadata.permissions import Need, on_topic
 from yakt.metadata.queries import CheckCluster
 from yakt.metadata.records import BrokerFeature
 from yakt.metadata.retention import RETENTION_MS
-from yakt.ops.brokers.check import disk_findings, setting_findings, state_findings
+from yakt.ops.brokers.check import disk_findings, setting_findings, setup_findings, state_findings, voter_lists
 from yakt.ops.brokers.description import DEFAULT_REPLICATION, Description, Inspection, image_of
 from yakt.queries.check import Check
 from yakt.queries.check.facts import INTERNAL_TOPIC_SETTINGS, BrokerFacts, Facts
@@ -76,7 +76,10 @@ def check_cluster(
     of_settings = setting_findings.findings(inspection, facts, question.examples, now)
     of_disks = disk_findings.findings(description, inspection, question.examples)
     of_states = state_findings.findings(inspection, facts, question.examples)
-    return check.answer([*of_states, *of_settings, *of_disks])
+    of_addresses = setup_findings.of_addresses(inspection.misaddressed, question.examples)
+    of_topics = setup_findings.of_internal_topics(description, facts)
+    of_voters = voter_lists.findings(description, inspection, question.examples)
+    return check.answer([*of_states, *of_settings, *of_disks, *of_addresses, *of_topics, *of_voters])
 
 
 def _broker_facts(
@@ -90,6 +93,7 @@ def _broker_facts(
     return BrokerFacts(
         features=features,
         has_apis_of_3_9=inspection.has_apis_of_3_9.get(broker_id),
+        is_misaddressed=broker_id in inspection.misaddressed,
         retention_ms=RETENTION_MS.value_in(defaults) if defaults else None,
         has_retention_in_ms=RETENTION_MS.key in defaults,
         min_isr=parse_min_isr(in_file.get(MIN_INSYNC_REPLICAS, "")),
