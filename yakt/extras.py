@@ -1,10 +1,11 @@
 """Says how to add the packages of an extra to this installation, which may have no pip."""
 
 import importlib.util
-import shlex
 import shutil
 import sys
 from collections.abc import Iterable
+
+from yakt.quoting import shell_word, shell_words
 
 HTTP_PACKAGES = ("hypercorn", "prometheus_client", "starlette")
 
@@ -16,8 +17,8 @@ def missing_packages(names: Iterable[str]) -> list[str]:
 
 def command_to_install(*packages: str) -> str:
     """The command that installs these packages for the running Python."""
-    python = shlex.quote(sys.executable)
-    names = shlex.join(packages)
+    python = shell_word(sys.executable)
+    names = shell_words(packages)
     if importlib.util.find_spec("pip") is not None:
         return f"{python} -m pip install {names}"
     if shutil.which("uv") is not None:

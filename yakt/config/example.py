@@ -3,7 +3,6 @@
 import argparse
 import os
 import re
-import shlex
 import uuid
 from collections.abc import Sequence
 from pathlib import Path
@@ -17,6 +16,7 @@ from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
 from yakt.ids import Uuid, format_uuid
 from yakt.metadata.kafka_releases import parse_release
 from yakt.net.address import Address
+from yakt.quoting import shell_path
 
 SIZES = (1, 3, 5)
 """How many nodes a quorum may have."""
@@ -113,7 +113,7 @@ def run(arguments: argparse.Namespace) -> int:
         "Copy each file to its machine, and start the node there:" if hosts else "Start each node in its own terminal:"
     )
     for node, file in enumerate(files):
-        print(f"  {hosts[node]}: yakt serve {file.name}" if hosts else f"  yakt serve {shlex.quote(str(file))}")
+        print(f"  {hosts[node]}: yakt serve {shell_path(file.name)}" if hosts else f"  yakt serve {shell_path(file)}")
     return 0
 
 
@@ -136,7 +136,7 @@ def write_joining(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
     place = f"Copy the file to {host}, and start" if host else "Start"
     return file, [
         f"{place} the node; it joins as an observer:",
-        f"  yakt serve {file.name if host else shlex.quote(str(file))}",
+        f"  yakt serve {shell_path(file.name if host else file)}",
         f"Then make it a voter:\n  yakt quorum add id={node_id}",
     ]
 

@@ -12,7 +12,6 @@ starts with the name of a topic or a user must be a hint or a `Type:` line.
 
 import json
 import re
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
@@ -29,12 +28,13 @@ from yakt.line.requests import format_argument, looks_like_flag
 from yakt.line.words import KEYED, SplitError, split
 from yakt.metadata.answers import Value
 from yakt.metadata.printable import printable
+from yakt.quoting import shell_word, shell_words
 
 _QUOTED = r'"(?:[^"\\]|\\.)*+"'
 _WORD_END = r"(?=[.,;:)]*(?: |$))"
 _NAMES = "|".join(spec.name for spec in COMMANDS if spec.kind != "connection")
-_PROGRAM_WORD = rf"(?:'[^']*'|(?![a-z]+{_WORD_END})[\w.:,/=-]+?){_WORD_END}"
-_SH_WORD = r"""(?:'[^']*'|"'"|[^ '"])+?"""
+_PROGRAM_WORD = rf"""(?:(?:'[^']*'|"'"|"\$[^"]*")+|(?![a-z]+{_WORD_END})[\w.:,/=-]+?){_WORD_END}"""
+_SH_WORD = r"""(?:'[^']*'|"'"|"\$[^"]*"|[^ '"])+?"""
 _LAST_COMMAND = re.compile(
     r"(?:^ +|: )(?P<program>yakt) "
     r"(?P<arguments>(?:serve|log|example-config|check-config|reassign|snapshot (?:restore|verify)|(?<=  yakt )quorum)"
@@ -82,7 +82,7 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
         if label == "Type":
             return label + colon + self.command(rest)
         if label.startswith("With Kafka's ") and self._asks_brokers:
-            broker = shlex.quote(self.options["--bootstrap-server"])
+            broker = shell_word(self.options["--bootstrap-server"])
             return text.replace(_SOME_BROKER, f"--bootstrap-server {broker}")
         return self.sentence(text)
 
@@ -91,7 +91,7 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
         if command.startswith("yakt "):
             return self._with_connection(command.removeprefix("yakt "))
         if _SOME_BROKER in command and self._asks_brokers:
-            return command.replace(_SOME_BROKER, shlex.join(_flags(self.options)), 1)
+            return command.replace(_SOME_BROKER, shell_words(_flags(self.options)), 1)
         return self._rewrite(command) or command
 
     def message(self, text: str) -> str:
@@ -103,7 +103,7 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
         shown = self.finding(text)
         marked = [command[1:-1] for command in re.findall(MARKED_COMMAND, shown)]
         found = [shown.removeprefix("Type: ")] if shown.startswith("Type: ") else marked
-        return [command for command in found if command.startswith(f"{shlex.join(self.program)} ")]
+        return [command for command in found if command.startswith(f"{shell_words(self.program)} ")]
 
     def sentence(self, text: str) -> str:
         """Rewrite the commands within a text, and put each between backticks."""
@@ -177,12 +177,12 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
         if self.at_prompt:
             return " ".join([f"@{found.tag}", *words] if found.tag else words)
         if spec.name == "HELP":  # asks no server
-            return shlex.join([*self.program, *words])
+            return shell_words([*self.program, *words])
         if is_for_other_node:
-            return shlex.join([*self.program, *words, *_flags({**self._node_options, **_SOME_NODE})])
+            return shell_words([*self.program, *words, *_flags({**self._node_options, **_SOME_NODE})])
         if spec.kind == "write" or not (self.source or (self._asks_brokers and spec.name != "HEALTH")):
-            return shlex.join([*self.program, *words, *_flags(self._node_options)])
-        return shlex.join([*self.program, *self.source, *words, *_flags(self.options)])
+            return shell_words([*self.program, *words, *_flags(self._node_options)])
+        return shell_words([*self.program, *self.source, *words, *_flags(self.options)])
 
     def _option(self, spec: CommandSpec, key: str, value: Value) -> list[str]:
         if value == "":
@@ -215,11 +215,11 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
         missing = {}
         if "--bootstrap-server" in words:
             if self._asks_brokers:
-                arguments = arguments.replace(_SOME_BROKER, shlex.join(_flags(self.options)))
+                arguments = arguments.replace(_SOME_BROKER, shell_words(_flags(self.options)))
         elif needs_cluster and words[0] != "log" and words[:2] != ["snapshot", "verify"]:  # those two read files
             options = self.options if words[0] == "reassign" and self.options else self._node_options
             missing = {flag: value for flag, value in options.items() if flag not in words}
-        return f"{shlex.join(self.program)} {arguments} {shlex.join(_flags(missing))}".rstrip()
+        return f"{shell_words(self.program)} {arguments} {shell_words(_flags(missing))}".rstrip()
 
 
 def _flags(options: Mapping[str, str]) -> Iterator[str]:

@@ -4,7 +4,6 @@ The shell gets these lines from a node, which may be of another release. Lines t
 """
 
 import re
-import shlex
 from collections.abc import Iterator
 
 from yakt.console.dialect import Dialect
@@ -15,6 +14,7 @@ from yakt.line.common_options import option_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.help import ABOUT_HELP, ABOUT_VALUES
 from yakt.line.registry import CommandSpec, Option
+from yakt.quoting import shell_words
 
 _FORMS: dict[type, str] = {BrokerIds: "11,12", ReplicaAssignment: "11:12,12:13", OffsetOrTime: "offset|time|-2h"}
 _USAGE_WIDTH = 27
@@ -52,7 +52,7 @@ class TerminalHelp:
         return flag or mention[0]
 
     def _usage(self, spec: CommandSpec) -> str:
-        words = [] if self._dialect.at_prompt else [shlex.join(self._dialect.program)]
+        words = [] if self._dialect.at_prompt else [shell_words(self._dialect.program)]
         words.append(spec.name.lower())
         for argument in spec.arguments:
             name = argument.name.upper() + (" …" if argument.repeated else "")

@@ -14,6 +14,7 @@ from yakt.client.servers import DEFAULT_PORT
 from yakt.console.connection_options import ConnectionOptions
 from yakt.console.output import complain
 from yakt.net.address import Address
+from yakt.quoting import shell_word
 
 if TYPE_CHECKING:
     import ssl
@@ -54,7 +55,7 @@ def diagnose_port(address: Address, tls: "ssl.SSLContext | None") -> WrongPort |
         versions = _exchange(address, tls, _API_VERSIONS)
     except OSError:
         return None
-    option = f"--bootstrap-server {address}"
+    option = f"--bootstrap-server {shell_word(address)}"
     if versions[4:8] != _CORRELATION_ID:
         return WrongPort(
             f"{address} closes connections without a reply, like a peer port or a Kafka port with TLS; {_ADVICE}",

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from yakt.image.state import State
 from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION, OFF, SUPPORTED, is_way_back, kafka_release
+from yakt.quoting import shell_word
 
 _MIGRATING = (1, 2)
 """MIGRATION and PRE_MIGRATION of Kafka's ZkMigrationState (KIP-866)."""
@@ -23,7 +24,7 @@ def unsupported_features(levels: Mapping[str, int]) -> Iterator[str]:
         support = f"supports only levels up to {highest}" if highest else "does not support this feature"
         way_out = ""
         if name not in (METADATA_VERSION, KRAFT_VERSION) or (name == METADATA_VERSION and is_way_back(level, highest)):
-            way_out = f" and lower it there (kafka-features.sh downgrade --feature {name}={highest})"
+            way_out = f" and lower it there (kafka-features.sh downgrade --feature {shell_word(name)}={highest})"
         needed = f"{name} {level}"
         if name == METADATA_VERSION:
             needed = f"Kafka {kafka_release(level)} ({needed})"

@@ -1,7 +1,6 @@
 """Paths that are not regular files: `-`, /dev/stdin, pipes. They can be read once, from their start to their end."""
 
 import os
-import shlex
 import shutil
 import stat
 import tempfile
@@ -9,6 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from yakt.logfiles.files import OpenFile, UnreadableError
+from yakt.quoting import shell_path
 
 STDIN, STDOUT = Path("/dev/stdin"), Path("/dev/stdout")
 _MAGIC_AT, _MAGIC = 16, b"\x02"
@@ -66,7 +66,7 @@ def copy_stream(path: Path, closing: ExitStack) -> OpenFile:
 
 def packed(head: bytes, path: Path) -> str | None:
     """Advice for a file that starts with these bytes, if it is an archive or compressed; None if it is neither."""
-    name = "FILE" if is_stream(path) else shlex.quote(str(path))
+    name = "FILE" if is_stream(path) else shell_path(path)
     then = "and specify the extracted directory"
     if head.startswith(b"PK\x03\x04"):
         return f"this is a zip archive: unpack it with unzip {name}, {then}"

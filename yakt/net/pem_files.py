@@ -5,11 +5,12 @@ to say what it is and which command converts it.
 """
 
 import re
-import shlex
 import ssl
 from collections.abc import Callable
 from pathlib import Path
 from typing import Literal, TypeAlias
+
+from yakt.quoting import shell_path
 
 Part: TypeAlias = Literal["certificate", "key", "authorities"]
 
@@ -101,7 +102,7 @@ def unusable(part: Part, path: Path) -> CredentialsError:
         data = _read(path)
     except OSError as exc:
         return CredentialsError(part, f'"{path}" cannot be read: {exc.strerror}')
-    file = shlex.quote(str(path))
+    file = shell_path(path)
     problem = _other_form(data, part, file) or _damage(data, file) or _other_contents(data, part, file)
     return CredentialsError(part, f'"{path}" {problem}')
 

@@ -20,6 +20,7 @@ from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.state import load_image
 from yakt.net.address import Address
 from yakt.net.listening import explain_listen_error
+from yakt.quoting import shell_path
 from yakt.repair.exchange import announced_exchange
 from yakt.repair.identity import identity_for_repair, is_worth_trying, may_be_damage
 from yakt.repair.survey import survey
@@ -120,7 +121,7 @@ def _log_problems(config: Config) -> list[str]:
     try:
         image = load_image(directory)
     except (LogFileError, UnreadableError) as exc:
-        return [f"the log cannot be replayed: {exc}; see yakt log {directory} --verify"]
+        return [f"the log cannot be replayed: {exc}; see yakt log {shell_path(directory)} --verify"]
     return [*unsupported_features(feature_levels(image)), *obstacles_in(image)]
 
 

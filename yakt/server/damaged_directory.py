@@ -2,11 +2,11 @@
 
 import itertools
 import os
-import shlex
 from pathlib import Path
 
 from yakt.config.settings import Config
 from yakt.errors import DamagedDirectoryError
+from yakt.quoting import shell_path
 
 
 def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None) -> DamagedDirectoryError:
@@ -14,8 +14,8 @@ def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None)
 
     What is intact in the node's own directory is usually much newer than any backup, so that source comes first.
     """
-    aside = shlex.quote(str(_unused_name(config.node.data.absolute())))
-    configuration = "CONFIGURATION" if file is None else shlex.quote(str(file))
+    aside = shell_path(_unused_name(config.node.data.absolute()))
+    configuration = "CONFIGURATION" if file is None else shell_path(file)
     restore = (
         f"move the directory to {aside}, and run `yakt snapshot restore {aside} --config {configuration} --one-node "
         "--partial`. That keeps the records before the damage, and says which offsets it gives up: writes that were "
@@ -40,8 +40,8 @@ def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None)
 
 def advice_for_unreplayable(directory: Path, file: Path | None) -> str:
     """What to do about a committed record that cannot be replayed. No repair helps if all copies have it."""
-    aside = shlex.quote(str(_unused_name(directory.absolute())))
-    configuration = "CONFIGURATION" if file is None else shlex.quote(str(file))
+    aside = shell_path(_unused_name(directory.absolute()))
+    configuration = "CONFIGURATION" if file is None else shell_path(file)
     return (
         "If a newer release of YAKt or Kafka has written this record, upgrade YAKt. "
         "If another voter can replay this record, restore nothing, and see docs/troubleshooting.md. If none can, stop "

@@ -4,7 +4,6 @@ The listeners are independent of `--secure`, which protects the nodes and turns 
 creates the certificates and passwords that the chosen listeners need, and the nodes stay open to everybody.
 """
 
-import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from yakt.lab.dev.client_config import client_config
 from yakt.lab.dev.secure import ADMIN, SOMEBODY, password_of, simulated_certificate, write_private
 from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 from yakt.net.address import Address
+from yakt.quoting import shell_path, shell_word
 
 USERS = (ADMIN, SOMEBODY)
 _READY_S = 60.0
@@ -132,7 +132,7 @@ class ClientListeners:
         return "\n".join(lines)
 
     def _describe_listener(self, listener: BrokerListener, at: str) -> list[str]:
-        command = f"  {listener.protocol}: kcat -b {at} -L"
+        command = f"  {listener.protocol}: kcat -b {shell_word(at)} -L"
         if listener.protocol == "PLAINTEXT":
             return [command, *(["    Its clients are User:ANONYMOUS, who needs ACLs."] if self.is_secure else [])]
         password = password_of(self.certs, ADMIN) if listener.has_sasl else ""
@@ -142,12 +142,12 @@ class ClientListeners:
             found = client_config(library, at, listener.protocol, self.certs, ADMIN, password, mechanism)
             return {key: value for key, value in found.items() if key != "bootstrap.servers"}
 
-        options = {key: shlex.quote(value) for key, value in settings("confluent-kafka").items()}
+        options = {key: shell_word(value) for key, value in settings("confluent-kafka").items()}
         if listener.has_sasl:  # the password is not printed
-            options["sasl.password"] = f"$(cat {shlex.quote(f'{self.certs}/{ADMIN}.password')})"
+            options["sasl.password"] = f"$(cat {shell_path(f'{self.certs}/{ADMIN}.password')})"
         file = self.certs / f"{ADMIN}.{listener.protocol.lower()}.properties"
         write_private(file, "".join(f"{key}={value}\n" for key, value in settings("java").items()))
         return [
             " ".join([command, *(f"-X {key}={value}" for key, value in options.items())]),
-            f"    Kafka's tools take --command-config {shlex.quote(str(file))}",
+            f"    Kafka's tools take --command-config {shell_path(file)}",
         ]

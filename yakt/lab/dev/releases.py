@@ -17,6 +17,7 @@ from pathlib import Path
 import attrs
 
 from yakt.errors import ConfigError
+from yakt.quoting import shell_words
 
 TRIED = ("3.9.1", "4.1.1", "4.2.1", "4.3.1", "4.4.0")
 """The tested releases. Others from 3.9 on may work too; earlier ones do not support metadata.version 21."""
@@ -95,9 +96,8 @@ class Release:
             main = self._find(tool)
             if main is None:
                 continue
-            words = [f"'{word}'" for word in self.command(main)]
             script = directory / f"kafka-{tool}.sh"
-            script.write_text("#!/bin/sh\nexec " + " ".join(words) + ' "$@"\n')
+            script.write_text(f'#!/bin/sh\nexec {shell_words(self.command(main))} "$@"\n')
             script.chmod(0o700)
 
     def _find(self, tool: str) -> str | None:

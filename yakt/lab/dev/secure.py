@@ -5,7 +5,6 @@ Passwords are random, and only in files that nobody else can read.
 
 import os
 import secrets
-import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from yakt.config.settings import AccessConfig, Config, TlsConfig
 from yakt.kafka.client import SaslUser
 from yakt.lab.broker.authorizer import CLASS_NAME, STANDARD_AUTHORIZER, SUPER_USERS
 from yakt.ops.certs import make_authority, make_certificates
+from yakt.quoting import shell_path, shell_word
 
 ADMIN = "admin"
 """May do everything. `yakt dev` itself uses this certificate."""
@@ -78,12 +78,12 @@ def simulated_user(certs: Path) -> SaslUser:
 
 def describe_login(at: str, certs: Path) -> str:
     """How Kafka clients log in at the simulated broker with this address."""
-    password, authority = (shlex.quote(f"{certs}/{name}") for name in (f"{ADMIN}.password", "ca.pem"))
+    password, authority = (shell_path(f"{certs}/{name}") for name in (f"{ADMIN}.password", "ca.pem"))
     return (
         f"Kafka clients connect to {at}:\n"
-        f"  kcat -b {at} -L -X security.protocol=SASL_SSL -X ssl.ca.location={authority} -X sasl.mechanism=PLAIN "
-        f"-X sasl.username={ADMIN} -X sasl.password=$(cat {password})\n"
-        f"  Kafka's tools take --command-config {shlex.quote(str(client_properties(certs, ADMIN)))}"
+        f"  kcat -b {shell_word(at)} -L -X security.protocol=SASL_SSL -X ssl.ca.location={authority} "
+        f"-X sasl.mechanism=PLAIN -X sasl.username={ADMIN} -X sasl.password=$(cat {password})\n"
+        f"  Kafka's tools take --command-config {shell_path(client_properties(certs, ADMIN))}"
     )
 
 
@@ -160,15 +160,15 @@ def _authorities(certs: Path) -> dict[str, str]:
 def describe_access(config: Config, certs: Path) -> list[str]:
     """How to reach this node from another terminal, to be copied."""
     yakt = _CHECKOUT / "tools" / "yakt"
-    program = shlex.quote(os.path.relpath(yakt) if yakt.is_relative_to(Path.cwd()) else str(yakt))
+    program = shell_word(os.path.relpath(yakt) if yakt.is_relative_to(Path.cwd()) else str(yakt))
     program = program if yakt.exists() else "yakt"
 
     def variables(user: str) -> str:
-        return f"YAKT_CERT={shlex.quote(f'{certs}/{user}.pem')} YAKT_KEY={shlex.quote(f'{certs}/{user}.key')}"
+        return f"YAKT_CERT={shell_path(f'{certs}/{user}.pem')} YAKT_KEY={shell_path(f'{certs}/{user}.key')}"
 
     lines = [
         f"From elsewhere, as {ADMIN}, who may do everything:",
-        f"  export YAKT_SERVER={config.line.advertised} YAKT_CA={shlex.quote(f'{certs}/ca.pem')}",
+        f"  export YAKT_SERVER={shell_word(config.line.advertised)} YAKT_CA={shell_path(f'{certs}/ca.pem')}",
         f"  export {variables(ADMIN)}",
         f"  {program} status",
         f"As {SOMEBODY}, who may only use the topic {TOPIC}:",
@@ -177,13 +177,13 @@ def describe_access(config: Config, certs: Path) -> list[str]:
     if config.http is not None:
         lines += [
             f"In a browser: https://{config.http.advertised}/",
-            f"  It asks for a user and a password: {ADMIN}, and what `cat {shlex.quote(f'{certs}/{ADMIN}.password')}` "
+            f"  It asks for a user and a password: {ADMIN}, and what `cat {shell_path(f'{certs}/{ADMIN}.password')}` "
             "shows. It warns before that unless it knows ca.pem.",
         ]
     if config.kafka is not None:
         lines += [
-            f"Kafka's tools: --bootstrap-controller {config.kafka.advertised} "
-            f"--command-config {shlex.quote(str(client_properties(certs, ADMIN)))}",
+            f"Kafka's tools: --bootstrap-controller {shell_word(config.kafka.advertised)} "
+            f"--command-config {shell_path(client_properties(certs, ADMIN))}",
         ]
     return lines
 

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from yakt.client.servers import find_servers
 from yakt.console.connection_options import add_connection_option
 from yakt.console.exit_status import NOT_REACHED, REFUSED, USAGE
+from yakt.console.output import complain
 from yakt.errors import ConfigError, NotReachedError, RefusedError
 from yakt.lab.sessions.orders import ACTIONS, HELP, QUESTIONS
 from yakt.lab.sessions.settings import SwarmSettings
@@ -82,7 +83,7 @@ def run(arguments: argparse.Namespace) -> int:
         )
     if words and words[0].isascii() and words[0].isdigit():
         if len(words) > 1:
-            print(f"yakt swarm: unexpected {words[1]} after the number of brokers", file=sys.stderr)
+            complain(f"yakt swarm: unexpected {words[1]} after the number of brokers")
             return USAGE
         return _run_swarm(arguments, int(words[0]))
     return _order(words or ["status"], arguments.name, as_json=arguments.json)
@@ -90,9 +91,8 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _order(words: Sequence[str], name: str, *, as_json: bool) -> int:
     if words[0].lower() not in (*ACTIONS, *QUESTIONS):
-        print(
+        complain(
             f"yakt swarm: {words[0]} is neither a number of brokers nor an order ({', '.join((*ACTIONS, *QUESTIONS))})",
-            file=sys.stderr,
         )
         return USAGE
     if words[0].lower() == "help":
@@ -142,10 +142,10 @@ def _run_swarm(arguments: argparse.Namespace, brokers: int) -> int:
     try:
         return trio.run(main)
     except NotReachedError as exc:
-        print(f"yakt swarm: {exc}; start a cluster with yakt dev, or use --server", file=sys.stderr)
+        complain(f"yakt swarm: {exc}; start a cluster with yakt dev, or use --server")
         return NOT_REACHED
     except RefusedError as exc:
-        print(f"yakt swarm: {exc.code}: {exc.message}", file=sys.stderr)
+        complain(f"yakt swarm: {exc.code}: {exc.message}")
         return NOT_REACHED if exc.code == "NO_LEADER" else REFUSED
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from yakt.errors import ConfigError, YaktError
 from yakt.metadata.answers import Pairs
+from yakt.quoting import shell_word
 
 NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,22}[a-z0-9])?")
 
@@ -68,7 +69,9 @@ def order(name: str, line: str) -> Pairs:
         if not names:
             raise NoSwarmError("no swarm is running; start one with, for instance: yakt swarm 20 --topics 10")
         if len(names) > 1:
-            raise NoSwarmError(f"several swarms are running: {', '.join(names)}; choose one: --name {names[0]}")
+            raise NoSwarmError(
+                f"several swarms are running: {', '.join(names)}; choose one: --name {shell_word(names[0])}"
+            )
         (name,) = names
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as sock:
         try:

@@ -10,6 +10,7 @@ from yakt.ops.apply.goal import Server, Setup
 from yakt.ops.directory import broker_files, pem
 from yakt.ops.directory.logins import CA_FILE, OLD_CA
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, Files
+from yakt.quoting import shell_path
 
 _EXPIRED = 10
 """OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED."""
@@ -29,7 +30,8 @@ def key_problems(directory: Path, server: Server, setup: Setup, files: Files) ->
 
     # Without its date, a CA that a rotation has replaced could not be told from a new one.
     if any(certs.describe(authority) is None for authority in needed):
-        yield f"openssl cannot read {place / CA_FILE}: `openssl x509 -noout -in {place / CA_FILE}` shows why"
+        file = place / CA_FILE
+        yield f"openssl cannot read {file}: `openssl x509 -noout -in {shell_path(file)}` shows why"
         return
 
     # The user's own certificate may be from a CA that only the applications know, or have a password.

@@ -12,6 +12,7 @@ from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.ops.backup.restored_state import RestoredState, jump_counters
+from yakt.quoting import shell_word
 from yakt.raft.trust.rules import RESTORED_ALONE
 
 
@@ -65,7 +66,7 @@ def name_in_other_files(node: NodeId, address: str = "HOST:PORT") -> str:
     """
     return (
         f"If `voters` in their files lacks node {node}, add it first, or they may bootstrap an empty cluster: yakt "
-        f"example-config --update FILE --voters {node}@{address}"
+        f"example-config --update FILE --voters {node}@{shell_word(address)}"
     )
 
 

@@ -6,12 +6,12 @@ root.
 
 import contextlib
 import os
-import shlex
 import stat
 from collections.abc import Iterator
 from pathlib import Path
 
 from yakt.console.output import complain
+from yakt.quoting import shell_path
 
 
 @contextlib.contextmanager
@@ -33,7 +33,7 @@ def keeping_owner(directory: Path) -> Iterator[None]:
             except OSError as exc:
                 complain(
                     f"yakt: the new files could not be given to the owner of {directory} ({exc.strerror}). Before you "
-                    f"start the node, run: sudo chown -R {owner.st_uid}:{owner.st_gid} {shlex.quote(str(top))}"
+                    f"start the node, run: sudo chown -R {owner.st_uid}:{owner.st_gid} {shell_path(top)}"
                 )
 
 

@@ -2,7 +2,6 @@
 
 import argparse
 import os
-import shlex
 import shutil
 import sys
 import time
@@ -34,6 +33,7 @@ from yakt.ops.backup.restore_report import LOST_SETTINGS
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.ops.backup.running_voters import Running, check_voters
 from yakt.ops.backup.starting import start_command
+from yakt.quoting import shell_path
 from yakt.raft.trust.rules import is_repair
 from yakt.server.damaged_directory import advice_for_unreplayable
 from yakt.server.moving_in import check_movable
@@ -110,7 +110,7 @@ def run(arguments: argparse.Namespace) -> int:
     )
     if arguments.again is None:
         print(describe_clock(now_ms))
-    advise(f"To read the records before them: yakt log {shlex.quote(str(directory / OLD_LOG))}")
+    advise(f"To read the records before them: yakt log {shell_path(directory / OLD_LOG)}")
     advise(f"Node {node_id} is the only voter now. Start it: {start_command(directory, node_id, arguments.config)}")
     advise(f"Check the other nodes. {name_in_other_files(node_id)}")
     advise("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")

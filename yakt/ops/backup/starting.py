@@ -5,12 +5,12 @@ leave files that the service's user cannot read, and end with the terminal, whil
 """
 
 import re
-import shlex
 import subprocess
 from pathlib import Path
 
 from yakt.config.file import parse_config, read_text
 from yakt.errors import ConfigError
+from yakt.quoting import shell_path
 
 START_SERVICE = "sudo systemctl enable --now yakt"
 """The procedures of docs/backups.md disable the service, so `start` would not last beyond a reboot."""
@@ -26,7 +26,7 @@ def start_command(data: Path, node_id: int, config_path: Path | None) -> str:
         return START_SERVICE
     if config_path is None:
         return "yakt serve CONFIGURATION"
-    return f"yakt serve {shlex.quote(str(config_path))}"
+    return f"yakt serve {shell_path(config_path)}"
 
 
 def _directory_of_service(node_id: int) -> Path | None:

@@ -3,11 +3,11 @@
 `yakt init` prints these commands, and the scripts of `yakt apply` run them. All of them need root.
 """
 
-import shlex
 from pathlib import Path
 from typing import NamedTuple
 
 from yakt.ops.directory.logins import CA_FILE
+from yakt.quoting import shell_word
 
 CLIENT_CONFIG = Path("/etc/kafka-clients")
 PROMETHEUS_CONFIG = Path("/etc/prometheus/yakt")
@@ -81,7 +81,7 @@ def write_machine_record(cluster_id: str, node_id: int) -> str:
         f"chown {NODE.unit} {record}",
         f"sync {record} {record.parent}",
     ]
-    return f"sh -c {shlex.quote(' && '.join(steps))}"
+    return f"sh -c {shell_word(' && '.join(steps))}"
 
 
 def format_storage(cluster_id: str, settings: str, *, only_new: bool = False) -> str:

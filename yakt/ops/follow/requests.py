@@ -18,6 +18,7 @@ from yakt.kafka.fetch import METADATA_TOPIC, METADATA_TOPIC_ID, UNKNOWN_HIGH_WAT
 from yakt.kafka.messages import cluster
 from yakt.kafka.messages import fetch as wire
 from yakt.net.address import Address
+from yakt.quoting import shell_word
 from yakt.wire.batch import read_batch
 
 PAST_THE_END = 2**62
@@ -128,9 +129,10 @@ async def fetch(
 
 def _not_permitted(connection: Connection, operation: str) -> KafkaRefusalError:
     user = connection.settings.user
+    principal = shell_word(f"User:{'NAME' if user is None else user.name}")
     return KafkaRefusalError(
         f"{connection.address} refuses this client, which lacks {operation} on the cluster; to grant it: "
-        f"kafka-acls.sh --bootstrap-server BROKER --add --allow-principal User:{'NAME' if user is None else user.name} "
+        f"kafka-acls.sh --bootstrap-server BROKER --add --allow-principal {principal} "
         "--cluster --operation ClusterAction --operation Describe"
     )
 

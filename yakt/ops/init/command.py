@@ -2,7 +2,6 @@
 
 import argparse
 import os
-import shlex
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -27,6 +26,7 @@ from yakt.ops.init.steps.first_steps import Guide, Step, as_text
 from yakt.ops.init.steps.saved_steps import first_screen
 from yakt.ops.init.tasks import Task
 from yakt.ops.init.writing import write_files
+from yakt.quoting import shell_words
 
 _SERVERS = "HOST[=RACK],…"
 _EXAMPLE = f"yakt init cluster --hosts n1,n2,n3 --brokers b1,b2,b3 --release-version {NEWEST_RELEASE}"
@@ -103,7 +103,7 @@ def _create_cluster(directory: Path, arguments: argparse.Namespace) -> None:
     brokers = ",".join(arguments.brokers)
     layout = plan_cluster(directory, new_cluster_id(), arguments.release_version, hosts, brokers)
     task = Task("--hosts", new_nodes=hosts, brokers=brokers, release_version=arguments.release_version)
-    guide = Guide(layout, shlex.join(find_program()), arguments.directory, templates.settings_files(layout))
+    guide = Guide(layout, shell_words(find_program()), arguments.directory, templates.settings_files(layout))
     if sys.stdout.isatty():
         to_do = as_text(first_screen(guide))
     else:

@@ -1,7 +1,6 @@
 """Runs a task on an existing directory. Nothing is written before all new texts and the steps are known."""
 
 import os
-import shlex
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
@@ -23,6 +22,7 @@ from yakt.ops.init.steps.first_steps import Guide, as_text, quorum_warnings, wra
 from yakt.ops.init.steps.later_steps import Rollout
 from yakt.ops.init.steps.saved_steps import saved_text
 from yakt.ops.init.tasks import Task, apply_task, check_hosts_can_follow, overlap_warnings
+from yakt.quoting import shell_words
 
 
 def run_task(typed: Path, task: Task, *, is_lenient: bool = False) -> Journal:
@@ -88,7 +88,7 @@ def _plan(path: Path, typed: Path, task: Task, *, is_lenient: bool) -> Journal:
     change = _derive(task, directory, after, keyring)
     generated.add_steps_and_scripts(change, saved_steps_of(after, change.files))
 
-    guide = Guide(after, shlex.join(find_program()), typed, change.files)
+    guide = Guide(after, shell_words(find_program()), typed, change.files)
     rollout = Rollout(guide, change, keyring.access, directory.ledger.is_applied, _new_edits(directory, last_run))
     steps = as_text(rollout.steps())
 
@@ -104,7 +104,7 @@ def saved_steps_of(layout: Layout, files: Files) -> str:
     """The text of `STEPS.txt`. It does not depend on the working directory, nor on how the user has typed the paths."""
     program, *arguments = find_program()
     words = [os.path.abspath(program) if "/" in program else program, *arguments]
-    return saved_text(Guide(layout, shlex.join(words), layout.directory, files))
+    return saved_text(Guide(layout, shell_words(words), layout.directory, files))
 
 
 def _derive(task: Task, directory: ClusterDirectory, after: Layout, keyring: Keyring) -> Change:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import msgspec
 
+from yakt.console.output import complain
 from yakt.errors import CodecError, StorageError
 from yakt.line.replies import format_value
 from yakt.logfiles.files import LogFileError
@@ -88,7 +89,7 @@ def _show(log: HeldFiles, start: int, end: int, as_json: bool) -> int:
         for text in _texts(_batches(log, start), start, end, as_json):
             _say(text)
     except (LogFileError, StorageError) as trouble:
-        print(f"yakt log: {trouble}", file=sys.stderr)
+        complain(f"yakt log: {trouble}")
         return FOUND_TROUBLE
     return DONE
 
@@ -133,13 +134,13 @@ def _batches(log: HeldFiles, start: int) -> Iterator[tuple[str, BatchOrRun]]:
             end_offset = found[2].end_offset
             yield found[0].path, found[2]
         elif found.is_unfinished:
-            print(f"yakt log: {found.reason}, {NORMAL}", file=sys.stderr)
+            complain(f"yakt log: {found.reason}, {NORMAL}")
         else:
             raise LogFileError(found.reason)
     if missing := log.missing_after(end_offset):
         raise LogFileError(missing)
     if segments and start > end_offset:
-        print(f"yakt log: the log ends at offset {end_offset}, before the offset {start} of --from", file=sys.stderr)
+        complain(f"yakt log: the log ends at offset {end_offset}, before the offset {start} of --from")
 
 
 def format_record(row: Row) -> str:

@@ -4,14 +4,13 @@ In other clusters, `yakt` logs in as the server did. But the line and HTTP ports
 needs a SCRAM credential. That opens no way in at a Kafka listener whose only mechanism is GSSAPI.
 """
 
-import shlex
-
 from msgspec.structs import replace
 
 from yakt.image.access import AccessRules
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import scram_credentials
 from yakt.metadata.permissions import DESCRIBE_CLUSTER, on_cluster
+from yakt.quoting import shell_word
 
 _NEEDS = (on_cluster("CLUSTER_ACTION"), DESCRIBE_CLUSTER)
 _LINE_HOST = "127.0.0.1"
@@ -38,7 +37,7 @@ def administrator_obstacle(user: str, rules: AccessRules, image: MetadataImage) 
     if not scram_credentials(image, user):
         remedies.append(
             f"give {user} a password: kafka-configs.sh --bootstrap-server BROKER --command-config FILE --alter "
-            f"--entity-type users --entity-name {shlex.quote(user)} --add-config 'SCRAM-SHA-256=[password=PASSWORD]'"
+            f"--entity-type users --entity-name {shell_word(user)} --add-config 'SCRAM-SHA-256=[password=PASSWORD]'"
         )
     problem = "nobody could save the backup for a rollback, because the line and HTTP ports do not accept Kerberos"
     return f"{problem}: {', and '.join(remedies)}" if remedies else None

@@ -5,7 +5,6 @@ A security setting that is unknown or cannot be converted is an obstacle.
 """
 
 import re
-import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import PurePath
 from typing import TypeAlias
@@ -26,6 +25,7 @@ from yakt.ops.garbled_properties import jaas_without_stray_secrets
 from yakt.ops.migration import delegation_tokens, kerberos_properties, property_advice
 from yakt.ops.migration.combined import node_id_for
 from yakt.ops.migration.property_advice import FOR_BROKERS, IN_A_COPY, NOTHING_TO_DO
+from yakt.quoting import shell_path
 
 Setting: TypeAlias = bool | int | str | Sequence["Setting"] | Mapping[str, "Setting"]
 PEER_PORT, LINE_PORT = 7101, 7201
@@ -476,7 +476,7 @@ class Translation:
             self.left |= dict.fromkeys(inline, f"the node uses the file of {key} instead")
             return location
         self.checked |= {key, *inline}
-        file = shlex.quote(location)
+        file = shell_path(location)
         private = "umask 077; " if store == "keystore" else ""
         if inline:
             for one in inline:

@@ -1,6 +1,5 @@
 """The steps of docs/moving.md, with the commands for one server. Pure."""
 
-import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,6 +9,7 @@ from yakt.ops.migration.administrator import administrator
 from yakt.ops.migration.combined import format_voters
 from yakt.ops.migration.kafka_server import KafkaServer
 from yakt.ops.migration.node_service import OVERRIDE_FILE, NodeService
+from yakt.quoting import shell_words
 from yakt.storage.format import LOG_DIRECTORY
 
 
@@ -137,4 +137,4 @@ def _start_broker(server: KafkaServer, broker_file: Path) -> Iterator[str]:
 
 
 def _command(program: str, *words: object) -> str:
-    return f"     {program} {shlex.join(map(str, words))}"
+    return f"     {program} {shell_words(words)}"

@@ -13,17 +13,16 @@ import errno
 import fcntl
 import os
 import secrets
-import shlex
 import stat
 from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
 from yakt.errors import YaktError
-from yakt.metadata.printable import printable
 from yakt.ops.reassign import plan_format
 from yakt.ops.reassign.model import Entry, Plan
 from yakt.ops.reassign.plan_format import Document, Throttles
+from yakt.quoting import shell_path
 from yakt.storage.files import sync_file, sync_path
 
 SIZE_MAX = 1 << 30
@@ -61,7 +60,7 @@ def create(path: Path, plan: Plan, *, overwrite: bool) -> None:
             raise _exists(path)
         with _lock(path, target) as old:
             if _records_throttles(_read(path, old)):
-                quoted = printable(shlex.quote(str(path)))
+                quoted = shell_path(path)
                 raise PlanFileError(
                     f"{path} records throttles that may still be set in the cluster: finish it with `yakt reassign "
                     f"apply`, or choose another file, or cancel it: yakt reassign cancel {quoted}"

@@ -26,6 +26,7 @@ from yakt.ops.directory.paths import (
 from yakt.ops.directory.recovery import old_backups
 from yakt.ops.init.running import run_task, warn
 from yakt.ops.init.tasks import Task
+from yakt.quoting import shell_word
 
 add_arguments = certs.add_arguments
 
@@ -127,7 +128,7 @@ def _take_listed_nodes(layout: Layout, arguments: argparse.Namespace) -> dict[st
             continue
         hosts = given.pop(node.id)
         if node.host not in (host.lower().removesuffix(".") for host in hosts):
-            advice = f"to move it, run `yakt init DIR --move-node {node.host} {hosts[0]}`"
+            advice = f"to move it, run `yakt init DIR --move-node {node.host} {shell_word(hosts[0])}`"
             raise ConfigError([f"yakt certs: node {node.id} already exists, on {node.host}; {advice}"])
         aliases[f"node{node.id}"] = hosts
     arguments.nodes = [f"{node_id}={','.join(hosts)}" for node_id, hosts in given.items()]

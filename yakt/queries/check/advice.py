@@ -1,6 +1,5 @@
 """Writes the commands that findings advise: YAKt's at a node, and those of Kafka's tools for any other source."""
 
-import shlex
 from collections.abc import Mapping, Sequence
 
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
@@ -11,6 +10,7 @@ from yakt.metadata.printable import as_word
 from yakt.metadata.retention import RETENTION_MS
 from yakt.metadata.rows import PROTOCOLS
 from yakt.queries.check.facts import Facts
+from yakt.quoting import shell_word
 
 ALL_BROKERS = Entity("broker", "")
 THROTTLE = "50MiB"
@@ -37,8 +37,9 @@ def set_config(facts: Facts, entity: Entity, key: str, value: int | str) -> str:
         raise ValueError(f"storing a default of {key} can delete records in this cluster")
     if facts.is_at_node:
         return f"CONFIG SET {as_word(f'{entity.kind}/{entity.name}')} {key}={value}"
-    which = f"--entity-name {shlex.quote(entity.name)}" if entity.name else "--entity-default"
-    return f"kafka-configs.sh {_SOME_BROKER} --alter --entity-type {entity.kind}s {which} --add-config {key}={value}"
+    which = f"--entity-name {shell_word(entity.name)}" if entity.name else "--entity-default"
+    config = shell_word(f"{key}={value}")
+    return f"kafka-configs.sh {_SOME_BROKER} --alter --entity-type {entity.kind}s {which} --add-config {config}"
 
 
 def changes_min_isr(command: str) -> bool:
@@ -69,6 +70,6 @@ def reassign(facts: Facts, risk: Risk, goal: str, topics: Sequence[str]) -> list
     plan = f"{risk}-{facts.plan_number or facts.offset}.json"
     cluster = "" if facts.is_at_node else f" {_SOME_BROKER}"
     return [
-        f"yakt reassign plan {plan} {goal} --topics={shlex.quote(','.join(topics))}{cluster}",
+        f"yakt reassign plan {plan} {goal} --topics={shell_word(','.join(topics))}{cluster}",
         f"yakt reassign apply {plan} --throttle {THROTTLE}{cluster}",
     ]

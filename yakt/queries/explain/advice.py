@@ -1,12 +1,12 @@
 """The findings and suggestions of EXPLAIN as values, and their formatting as lines."""
 
-import shlex
 from collections.abc import Iterable
 from typing import TypeAlias
 
 import msgspec
 
 from yakt.metadata.rows import PartitionRow
+from yakt.quoting import shell_word
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -79,7 +79,7 @@ def cancellation_tool(row: PartitionRow) -> str:
     entry = {"topic": row.topic, "partition": row.partition, "replicas": row.replicas}
     plan = msgspec.json.encode({"version": 1, "partitions": [entry]}).decode()
     return (
-        f"echo {shlex.quote(plan)} > yakt-cancel.json && kafka-reassign-partitions.sh --bootstrap-server BROKER "
+        f"echo {shell_word(plan)} > yakt-cancel.json && kafka-reassign-partitions.sh --bootstrap-server BROKER "
         "--cancel --preserve-throttles --reassignment-json-file yakt-cancel.json"
     )
 

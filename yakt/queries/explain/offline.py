@@ -1,6 +1,5 @@
 """EXPLAIN of an offline partition: which broker must return, and what an unclean election would cost."""
 
-import shlex
 from collections.abc import Iterator, Sequence
 from functools import cache, partial
 
@@ -8,7 +7,6 @@ from yakt.controller.leader_election import choose_unclean
 from yakt.controller.replaced_disks import awaited_replicas, emptied_replicas
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.image import MetadataImage
-from yakt.metadata.printable import printable
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, election_tool
@@ -26,6 +24,7 @@ from yakt.queries.explain.replicas import (
 )
 from yakt.queries.in_words import brokers
 from yakt.queries.isr_history import Departure
+from yakt.quoting import shell_word
 
 
 def unclean_candidates(state: MetadataImage, row: PartitionRow) -> list[int]:
@@ -150,7 +149,7 @@ def _asking_replicas(state: MetadataImage, context: ExplainContext, row: Partiti
     if broker is not None and broker.end_points:
         point = broker.end_points[0]
         host = f"[{point.host}]" if ":" in point.host else point.host
-        address = shlex.quote(printable(f"{host}:{point.port}"))
+        address = shell_word(f"{host}:{point.port}")
     yield Finding(
         "Before any election, ask the replicas what they have. This command names the best one, and says how to elect "
         f"it: yakt explain {row.name} --bootstrap-server {address}"

@@ -8,7 +8,6 @@ move from one to the other is no lockout.
 Only a lockout that is certain, and that is new, is refused. The others get a warning.
 """
 
-import shlex
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
@@ -24,6 +23,7 @@ from yakt.ops.apply.goal import Server, Setup
 from yakt.ops.apply.plan import Plan
 from yakt.ops.directory import broker_files
 from yakt.ops.directory.installation import BROKER
+from yakt.quoting import shell_word
 
 SETTINGS = ("super_users", "super.users", AUTHORIZER)
 """The names that `--accept` takes for these slips."""
@@ -252,7 +252,7 @@ def _lockout(need: _Need, server: Server, attempt: _Attempt, *, is_refused: bool
     remedy = f"Correct {need.settings}"
     if attempt.principal:
         why = f"{attempt.principal} is no super user there, and no ACL allows it {need.operation} on the cluster"
-        grant = f"yakt acl add cluster/ --principal {shlex.quote(attempt.principal)} --operation {need.operation}"
+        grant = f"yakt acl add cluster/ --principal {shell_word(attempt.principal)} --operation {need.operation}"
         remedy += f", or first run `{grant}`"
     else:
         why = (

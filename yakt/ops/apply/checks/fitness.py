@@ -19,6 +19,7 @@ from yakt.ops.apply.plan import Plan
 from yakt.ops.directory import broker_files
 from yakt.ops.directory.installation import NODE
 from yakt.ops.directory.own_files import source_of
+from yakt.quoting import shell_path, shell_word
 
 _RUNTIME_DIRECTORIES = ("/run", "/var/run", "/dev", "/proc")
 """A file there may exist only while the service runs, or only for its processes, as with `LoadCredential=`."""
@@ -94,9 +95,10 @@ def _new_problems(plan: Plan, server: Server, found: Found) -> dict[Path, str]:
 
 
 def _replacement(server: Server, path: Path) -> str:
-    """The advice for a file that stays. The names of own files need no quotes in a shell."""
+    """The advice for a file that stays."""
     source = source_of(server.role, server.host, path)
-    return f"To install {source} instead, run `sudo mv {path} {path}.old` on {server.host}, and repeat the command"
+    file = shell_path(path)
+    return f"To install {source} instead, run `sudo mv {file} {file}.old` on {server.host}, and repeat the command"
 
 
 def _remedy(plan: Plan, server: Server, missing: Path) -> str:
@@ -123,7 +125,7 @@ def _too_old_kafka(plan: Plan, server: Server, found: Found) -> Iterator[str]:
     if _as_numbers(installed) < _as_numbers(kafka_release(METADATA_LEVEL)):
         way_out = ""  # No cluster from `yakt init` can have the features of so old a release.
     elif plan.is_new_cluster:
-        way_out = f", or run `yakt init DIR --update --release-version {installed}`"
+        way_out = f", or run `yakt init DIR --update --release-version {shell_word(installed)}`"
     else:
         way_out = ", or start over, if the cluster has no records yet (docs/apply.md#start-over)"
     yield (

@@ -20,6 +20,7 @@ from yakt.ops.apply.goal import Server
 from yakt.ops.apply.plan import Plan
 from yakt.ops.directory import broker_files
 from yakt.ops.directory.installation import BROKER
+from yakt.quoting import shell_words
 
 _OTHER_UNIT = re.compile(r"(log|offsets)\.retention(\.(ms|seconds|hours|days|weeks|months|years))?")
 _LEAST_SIMILARITY = 0.85
@@ -89,7 +90,8 @@ def _overridden_by_defaults(plan: Plan, broker: Server) -> Iterator[Harm]:
         entity = f"broker/{broker.id}" if stored_name in own else "broker/"
         text = f"{name} has no effect, because the stored default of {entity} sets {loss.change}"
         if loss.key in RULES:
-            text += f". To keep more, run `yakt config set {entity} {stored_name}={in_file[loss.key]}`"
+            command = shell_words(["yakt", "config", "set", entity, f"{stored_name}={in_file[loss.key]}"])
+            text += f". To keep more, run `{command}`"
         yield Harm(broker, text)
 
 

@@ -16,6 +16,7 @@ from yakt.ops.directory.broker_moves import move_marker
 from yakt.ops.directory.layout import Layout, Server
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, MANIFEST, Files
 from yakt.ops.directory.server_files import node_configs, removed_node_ids
+from yakt.quoting import shell_word
 
 _FIRST_BROKERS = f"`brokers` in [cluster] of {MANIFEST}"
 
@@ -140,7 +141,7 @@ def _listed_brokers(lists: Lists) -> Iterator[Correction]:
             state = "counts as decommissioned" if broker.id in lists.layout.removed_ids else "is not added"
             yield Correction(
                 f"{entry}, which has no files, so it {state}, and the entry is dropped. To add a broker there, run "
-                f"`yakt init DIR --add-brokers {broker}`.",
+                f"`yakt init DIR --add-brokers {shell_word(broker)}`.",
                 broker_host=broker.host,
             )
         elif hosts[broker.id] != broker.host:
@@ -176,7 +177,7 @@ def _first_brokers(lists: Lists) -> Iterator[Correction]:
                 advice = "Write ID@HOST=RACK in `brokers` of [current] instead."
                 yield Correction(f"{_FIRST_BROKERS} gives {named.host} a rack, which has no effect. {advice}")
         elif broker is None:
-            advice = f"To add one, run `yakt init DIR --add-brokers {named}`."
+            advice = f"To add one, run `yakt init DIR --add-brokers {shell_word(named)}`."
             yield Correction(f"{_FIRST_BROKERS} names {named.host}, which adds no broker. {advice}", "", named.host)
         else:
             yield Correction(

@@ -1,14 +1,13 @@
 """The steps for the servers of a directory that `yakt apply` maintains. Pure."""
 
-import shlex
 from collections.abc import Iterator
 
-from yakt.metadata.printable import printable
 from yakt.ops.directory import broker_files
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.logins import Access
 from yakt.ops.init.outcome import Change
 from yakt.ops.init.steps.first_steps import Guide, Step
+from yakt.quoting import shell_words
 
 
 def for_servers(guide: Guide, change: Change, access: Access) -> Iterator[Step]:
@@ -34,7 +33,7 @@ def for_servers(guide: Guide, change: Change, access: Access) -> Iterator[Step]:
 def _for_moves(change: Change) -> Iterator[Step]:
     for move in change.moves:
         properties = broker_files.properties_of(move.new, change.files)
-        directories = printable(shlex.join(broker_files.directories(properties)))
+        directories = shell_words(broker_files.directories(properties))
         yield Step(
             f"Broker {move.new.id} moves from {move.old.host} to {move.new.host}, so point its other names there. If "
             f"it keeps its disk, stop it when `yakt whatif down --brokers {move.new.id}` allows that, and mount or "

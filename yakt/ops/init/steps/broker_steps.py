@@ -1,6 +1,5 @@
 """The steps that start a broker on a new host: an added broker, or one that moves there with its id. Pure."""
 
-import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,6 +18,7 @@ from yakt.ops.init.steps.first_steps import (
     install_brokers,
     reserve_for_brokers,
 )
+from yakt.quoting import shell_words
 
 
 def for_additions(guide: Guide, change: Change) -> Iterator[Step]:
@@ -84,17 +84,17 @@ def _prepare_new_host(guide: Guide, change: Change, move: Move) -> Iterator[Step
 
 
 def _bring_data_and_start(guide: Guide, change: Change, move: Move) -> Iterator[Step]:
-    directories = shlex.join(broker_files.directories(broker_files.properties_of(move.new, change.files)))
+    directories = shell_words(broker_files.directories(broker_files.properties_of(move.new, change.files)))
     if guide.layout.is_local:
         format_storage, start = guide.format_and_start(guide.path(*broker_files.path_of(move.new).parts), only_new=True)
         take_over = []
     else:
         format_storage, start = map(as_kafka, guide.format_and_start(str(BROKER.settings), only_new=True))
-        take_over = [f"sudo chown -R kafka {printable(directories)}"]  # The user's number can differ between hosts.
+        take_over = [f"sudo chown -R kafka {directories}"]  # The user's number can differ between hosts.
 
     yield Step(
         f"If the broker keeps its disk, mount or copy its whole log directories on {move.new.host}, with their "
-        f"meta.properties, as {printable(directories)}",
+        f"meta.properties, as {directories}",
         take_over,
     )
     if not guide.layout.is_local:
@@ -116,5 +116,5 @@ def _create_directories(change: Change, broker: Server) -> Iterator[Step]:
     directories = broker_files.directories(broker_files.properties_of(broker, change.files))
     elsewhere = [path for path in directories if not Path(BROKER.state, path).is_relative_to(BROKER.state)]
     if elsewhere and not change.after.is_local:
-        command = f"sudo install -d -o kafka {printable(shlex.join(elsewhere))}"
+        command = f"sudo install -d -o kafka {shell_words(elsewhere)}"
         yield Step(f"On {broker.host}, mount the volumes of the log directories, and run:", [command])

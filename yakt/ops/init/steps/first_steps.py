@@ -1,6 +1,5 @@
 """What `yakt init` prints: how to install and start the files, and what the cluster does not protect against."""
 
-import shlex
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -12,7 +11,6 @@ import attrs
 from yakt import __version__
 from yakt.extras import HTTP_PACKAGES, command_to_install, missing_packages
 from yakt.metadata import recommended
-from yakt.metadata.printable import printable
 from yakt.net.address import Address
 from yakt.ops.certs import DAYS
 from yakt.ops.directory import broker_files, installation, merging, own_files
@@ -21,6 +19,7 @@ from yakt.ops.directory.layout import NODE_PORTS, Layout, Server, addresses
 from yakt.ops.directory.logins import PAGE_PASSWORD, PAGE_USER
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, CLIENTS_DIRECTORY, RESERVE_SCRIPT, Files
 from yakt.ops.directory.server_files import node_configs
+from yakt.quoting import shell_path, shell_word, shell_words
 
 WIDTH = 80
 PROMETHEUS_FILES = "prometheus.pem prometheus.key ca.pem alerts.yml"
@@ -90,7 +89,7 @@ class Guide:
         yield self._start_brokers(self.layout.brokers)
         yield self._check()
 
-        broker = shlex.quote(addresses(self.layout.brokers[:1], self._broker_port))
+        broker = shell_word(addresses(self.layout.brokers[:1], self._broker_port))
         # Kafka 4.2 has renamed this option (KIP-1147).
         option = "--command-config" if "streams.version" in self.layout.release.levels else "--producer.config"
         login = self.path(ADMIN_DIRECTORY, "client.properties")
@@ -127,7 +126,7 @@ class Guide:
         )
         yield self._check()
 
-        bootstrap = shlex.quote(addresses(self.layout.brokers[:3], self._broker_port))
+        bootstrap = shell_word(addresses(self.layout.brokers[:3], self._broker_port))
         login = self.path(ADMIN_DIRECTORY, "client.properties")
         yield Step(
             "A new broker does not inherit edits that were made on the other hosts. Compare the running brokers before "
@@ -295,8 +294,7 @@ class Guide:
 
     def path(self, *parts: str) -> str:
         """A path in the cluster's directory as one word of a command, which no program takes for an option."""
-        path = str(self.directory.joinpath(*parts))
-        return shlex.quote(f"./{path}" if path.startswith("-") else path)
+        return shell_path(self.directory.joinpath(*parts))
 
 
 def install(owner: str, directory: Path, files: str) -> str:
@@ -323,7 +321,7 @@ def _install_own_files(role: Role, servers: Sequence[Server], files: Files) -> l
     named = {path for text in settings for path in own_files.named_paths(role, text)}
     names = sorted(str(path.relative_to(role.config)) for path in named if not own_files.is_from_init(role, path))
     command = f"sudo install -D -b -o {role.unit} -m 600 ./$file {role.config}/$file"
-    return [f"for file in {' '.join(names)}; do [ ! -f ./$file ] || {command}; done"] if names else []
+    return [f"for file in {shell_words(names)}; do [ ! -f ./$file ] || {command}; done"] if names else []
 
 
 def reserve_for_brokers(brokers: Sequence[Server], files: Files) -> str:
@@ -340,7 +338,7 @@ def _reserve_for_nodes(nodes: Sequence[Server], files: Files) -> str:
 
 
 def _reserve(directories: Sequence[Path]) -> str:
-    return printable(shlex.join(["sudo", "sh", RESERVE_SCRIPT, *dict.fromkeys(map(str, directories))]))
+    return shell_words(["sudo", "sh", RESERVE_SCRIPT, *dict.fromkeys(map(str, directories))])
 
 
 def as_kafka(script: str) -> str:

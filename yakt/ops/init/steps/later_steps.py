@@ -5,7 +5,6 @@ way. Nodes come before brokers, which need a controller to restart. A removed no
 not restarted yet may know no other address.
 """
 
-import shlex
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from pathlib import Path
@@ -25,6 +24,7 @@ from yakt.ops.init.keys.key_copies import RETIRED
 from yakt.ops.init.outcome import Change
 from yakt.ops.init.steps import applied_steps, broker_steps
 from yakt.ops.init.steps.first_steps import PROMETHEUS_FILES, Guide, Step, install
+from yakt.quoting import shell_word
 
 _EDITS_ON_HOST = "If you have edited {0} on a host, make that edit here first; the host keeps its old file as {0}~."
 
@@ -227,7 +227,7 @@ class Rollout:
         Only in TLS 1.2 does the handshake itself tell the client whether its certificate was accepted.
         """
         properties = broker_files.properties_of(broker, self.change.files)
-        address = shlex.quote(addresses([broker], broker_files.inter_broker_port(properties)))
+        address = shell_word(addresses([broker], broker_files.inter_broker_port(properties)))
         new, old = (
             f"openssl s_client -tls1_2 -connect {address} -cert {self.guide.path(ADMIN_DIRECTORY, login)}"
             for login in (f"{logins.ADMIN}.pem", logins.OLD_ADMIN)
@@ -257,7 +257,7 @@ class Rollout:
         )
         words = [self.guide.program, "roll", self.guide.path(ADMIN_DIRECTORY, f"{digest(''.join(texts))[:8]}.roll")]
         login = BROKER_LOGIN if self.access == "nodes only" else Path(ADMIN_DIRECTORY, "client.properties")
-        words += ["--bootstrap-server", shlex.quote(addresses(self._layout.brokers[:3], BROKER_PORT))]
+        words += ["--bootstrap-server", shell_word(addresses(self._layout.brokers[:3], BROKER_PORT))]
         words += ["--command-config", self.guide.path(*login.parts)]
         is_all = len(brokers) == len(self._layout.brokers)
         words += ["--only", "brokers" if is_all else ",".join(str(broker.id) for broker in brokers)]
@@ -370,7 +370,7 @@ class Rollout:
         path = Path(node.host, "node.toml")
         config = node_configs({path: self.change.files.get(path, "")}).get(path)
         port = NODE_PORTS["line"] if config is None else config.line.advertised.port
-        return f"--server {shlex.quote(addresses([node], port))}"
+        return f"--server {shell_word(addresses([node], port))}"
 
     def _as(self, login: str) -> str:
         file = self.guide.path(ADMIN_DIRECTORY, login)

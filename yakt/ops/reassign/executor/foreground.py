@@ -1,7 +1,6 @@
 """What `apply` and `cancel` share as commands: the lock, the connection, Ctrl-C, and the exit status after an error."""
 
 import argparse
-import shlex
 import signal
 from collections.abc import Awaitable, Callable
 from contextlib import closing
@@ -12,12 +11,12 @@ import trio
 from yakt.console.exit_status import DONE, REFUSED, TROUBLE
 from yakt.console.output import complain
 from yakt.errors import YaktError
-from yakt.metadata.printable import printable
 from yakt.ops.brokers.admin import Admin, ContactLost, Unreachable
 from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments, open_admin
 from yakt.ops.brokers.terminal import add_format_arguments, run_until_signal
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.plan_file import LockedPlan
+from yakt.quoting import shell_path, shell_words
 
 Work = Callable[[Admin, LockedPlan, Report], Awaitable[int]]
 
@@ -68,13 +67,13 @@ async def _connect_and_work(
 
 def _advice(arguments: argparse.Namespace, file: LockedPlan) -> str:
     """How to continue, as commands that can be pasted."""
-    words = [str(file.path)]
+    words = []
     if arguments.bootstrap_server:
         words += ["--bootstrap-server", ",".join(map(str, arguments.bootstrap_server))]
     for option in ("server", "command_config", "user", "ca", "cert", "key"):
         if value := getattr(arguments, option):
             words += [f"--{option.replace('_', '-')}", str(value)]
-    common = printable(shlex.join(words))
+    common = f"{shell_path(file.path)} {shell_words(words)}".rstrip()
     lines = [
         f"The throttles that {file.path} records stay until you resume or cancel."
         if file.throttles
