@@ -23,6 +23,13 @@ class Logger:
 
     def __init__(self) -> None:
         self.write: Write = _print
+        self.is_debugging = False
+        """Whether `debug` logs anything. Code on the path of a request tests this before it collects the details."""
+
+    def debug(self, event: str, /, **details: object) -> None:
+        """Log something that helps to find out why a client fails."""
+        if self.is_debugging:
+            self.write("debug", event, details)
 
     def info(self, event: str, /, **details: object) -> None:
         """Log something that an operator may want to know."""

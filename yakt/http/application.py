@@ -33,6 +33,8 @@ from yakt.line.replies import format_json
 from yakt.logger import logger
 from yakt.metadata.request import NO_ORIGIN
 from yakt.metadata.secret_text import start_without_secrets
+from yakt.net.address import Address
+from yakt.net.debug_log import log_refused
 from yakt.node.interface import MetadataService, Traffic
 
 REQUESTS_MAX = 256
@@ -134,6 +136,7 @@ class Application:
                 result = str(response.status_code)
             except RefusedError as refusal:
                 result = refusal.code
+                _log_refusal(request, f"{request.method} {path}", result)
                 response = refuse(request, refusal)
             except ClientDisconnect:
                 result, response = "gone", Response(status_code=400)
@@ -223,6 +226,7 @@ class Application:
         try:
             await find_principal(request, self._service)
         except RefusedError as refusal:
+            _log_refusal(request, "unknown", refusal.code)
             return _problem_response(request, refusal)
         return _unknown_route(request, error)
 
@@ -234,6 +238,13 @@ class Application:
         if found.is_known(request.headers.get("if-none-match")):
             return Response(status_code=304, headers=headers)
         return Response(found.content, headers={**headers, "content-type": found.type})
+
+
+def _log_refusal(request: Request, route: str, code: str) -> None:
+    """The route stands for the URL, which can hold a secret."""
+    if logger.is_debugging:
+        client = "?" if request.client is None else str(Address(*request.client))
+        log_refused("http", client, route, code, principal=getattr(request.state, "principal", ""))
 
 
 def _json_response(reply: RouteReply) -> Response:
@@ -248,6 +259,7 @@ def _unknown_route(request: Request, error: Exception) -> Response:
     refusal = RefusedError(
         codes.get(error.status_code, "BAD_ARGUMENT"), f"{request.method} {path}: {error.detail}", hint=hint
     )
+    _log_refusal(request, "unknown", refusal.code)
     response = _problem_response(request, refusal)
     if error.headers:
         response.headers.update(error.headers)

@@ -9,7 +9,9 @@ from yakt.errors import RefusedError
 from yakt.line.at_once import answer_at_once
 from yakt.line.connection_commands import Auth, Hello
 from yakt.line.grammar import ParsedLine, ParsedRequest, parse
+from yakt.line.refusal_log import log_if_refused
 from yakt.line.replies import format_end, format_row
+from yakt.logger import logger
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.properties import ROWS_MAX
 from yakt.metadata.request import Confirmation, Origin, Request
@@ -52,7 +54,10 @@ async def answer(service: MetadataService, lines: Sequence[bytes], origin: Origi
         requests = [request.sharing(confirmation) for request in cast(list[Request], asked)]
         results = iter(await service.submit_all(requests) if requests else ())
         for parsed, result in zip(group, here, strict=True):
-            for piece in _pieces(next(results) if result is None else result, parsed.tag):
+            reply = next(results) if result is None else result
+            if logger.is_debugging:
+                log_if_refused("http", origin, parsed.request, reply)
+            for piece in _pieces(reply, parsed.tag):
                 yield piece
 
 

@@ -20,8 +20,9 @@ from yakt.http.authentication import CERTIFICATE_PRINCIPAL
 from yakt.http.metrics import Measurements
 from yakt.ids import Instant
 from yakt.logger import logger
-from yakt.net.accepting import EagerListener
+from yakt.net.accepting import EagerListener, client_address
 from yakt.net.credentials import Credentials
+from yakt.net.debug_log import logged_connection
 from yakt.net.log_limiter import KAFKA_CLIENT_AT_WRONG_PORT, LogLimiter
 from yakt.net.tls_socket import TlsStream, accept_tls
 from yakt.node.interface import MetadataService, Traffic
@@ -140,7 +141,7 @@ class _Server:
             connections.cancel_scope.deadline = trio.current_time() + GRACE_S
 
     async def _serve_contained(self, stream: trio.SocketStream) -> None:
-        with ContainFailure("HTTP connection"):
+        with logged_connection("http", client_address(stream)), ContainFailure("HTTP connection"):
             await self._serve(stream)
 
     async def _serve(self, stream: trio.SocketStream) -> None:

@@ -86,7 +86,9 @@ async def _dial_once(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial)
         member.was_refused = isinstance(exc, ConnectionRefusedError)
         _unreachable(end, node, member, describe(exc))
     else:
+        logger.debug("connection opened", port="peer", to_node=node)
         await _serve_dialled(end, stream, member, welcome, protocol)
+        logger.debug("connection closed", port="peer", to_node=node)
     finally:
         if stream is not None:
             await trio.aclose_forcefully(stream)

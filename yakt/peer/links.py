@@ -25,6 +25,7 @@ import trio
 
 from yakt.ids import NodeId
 from yakt.metadata.reasons import Reason
+from yakt.net.debug_log import logged_connection
 from yakt.peer import codec
 from yakt.peer.accepting import AwaitedHellos, serve_accepted
 from yakt.peer.addresses import KnownNode, KnownNodes
@@ -34,6 +35,7 @@ from yakt.peer.connection import (
 )
 from yakt.peer.dial import Dial
 from yakt.peer.dialling import keep_dialling
+from yakt.peer.direct import remote_address
 from yakt.peer.duplicate_watch import watch_duplicates
 from yakt.peer.local_end import LocalEnd, PeerEvents
 from yakt.peer.messages import (
@@ -190,7 +192,7 @@ async def _serve_contained(
     end: LocalEnd, hellos: AwaitedHellos, repairs: RepairServer | None, stream: trio.abc.Stream
 ) -> None:
     """Anybody can connect, so a failure of one accepted connection must not close the links to the other nodes."""
-    with ContainFailure("peer connection"):
+    with logged_connection("peer", remote_address(stream)[1]), ContainFailure("peer connection"):
         await serve_accepted(end, hellos, repairs, stream)
 
 

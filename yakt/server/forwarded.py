@@ -12,10 +12,12 @@ from yakt.ids import Epoch, Instant, NodeId, Offset
 from yakt.line import grammar
 from yakt.line.arguments import INT32_MAX
 from yakt.line.formatting import format_request
+from yakt.line.refusal_log import log_if_refused
 from yakt.line.words import LINE_SIZE_MAX
+from yakt.logger import logger
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import AddVoter
-from yakt.metadata.request import Request
+from yakt.metadata.request import Origin, Request
 from yakt.node.errors import failed_to_answer
 from yakt.node.quorum.voter_addition import invite
 from yakt.node.replica.environment import CannotForwardError
@@ -90,6 +92,10 @@ def take_request(service: NodeService, request: ForwardRequest, reply: Callable[
         # end of 0 says that no record was written.
         decided = zip(results, ends or [0] * len(results), strict=True)
         outcomes = [next(decided) if isinstance(line, Request) else (line, 0) for line in parsed]
+        if logger.is_debugging:
+            origin = Origin(address=request.address, principal=request.principal)
+            for line, (result, _) in zip(parsed, outcomes, strict=True):
+                log_if_refused("peer", origin, line, result)
         reply(_response(outcomes, epoch))
 
     def on_decided(group: WriteGroup) -> None:

@@ -48,7 +48,7 @@ class ConnectionCommands:
 
         def reply(result: Result) -> None:
             connection.awaits_task = False
-            submission.answer_here(0, result)
+            submission.answer_here(0, result, command)
             submission.answer(())
 
         match command:

@@ -13,6 +13,7 @@ from yakt.ids import Instant
 from yakt.line.replies import format_end
 from yakt.logger import logger
 from yakt.net.credentials import Credentials
+from yakt.net.debug_log import log_closed
 from yakt.net.log_limiter import LogLimiter
 from yakt.net.tls_socket import TlsSocket, TlsStream, accept_tls
 from yakt.tasks import ContainFailure
@@ -47,6 +48,7 @@ class Handshakes:
             await self._run(sock, host, address)
             return
         sock.close()
+        log_closed("line", address)
         self._left(host)
 
     async def _run(self, sock: socket.socket, host: str, address: str) -> None:
@@ -70,3 +72,4 @@ class Handshakes:
         self._left(host)
         now = Instant(trio.current_time())
         self._log_limiter.log(logger.warning, host, now, "client refused", client=address, reason=why)
+        log_closed("line", address)

@@ -39,10 +39,12 @@ from yakt.line.port.row_budget import LARGE, RowBudget
 from yakt.line.port.submission import PIECE_SIZE, LineSubmission, Reply, format_few, format_pieces, take_requests
 from yakt.line.port.watches import Watches
 from yakt.line.port.zookeeper import ClientStatistics
+from yakt.line.refusal_log import log_if_refused
 from yakt.line.replies import format_end
 from yakt.logger import logger
 from yakt.metadata.answers import Answer
 from yakt.net.credentials import Credentials
+from yakt.net.debug_log import log_closed
 from yakt.net.log_limiter import KAFKA_CLIENT_AT_WRONG_PORT, LogLimiter
 from yakt.node.interface import MetadataService, Traffic
 
@@ -333,6 +335,9 @@ class _Listener:
     def _done(self, submission: LineSubmission[LineConnection], replies: Sequence[Reply]) -> None:
         """Send the replies to a submission. Called in a pass, or in the turn that brought the results."""
         connection = submission.owner
+        if logger.is_debugging:
+            for request, result in zip(submission.asked(), replies, strict=False):
+                log_if_refused("line", connection.reader.origin, request, result)
 
         # Only a submission with requests for the service was stored in the connection, and has started its clock.
         if connection.submission is submission:
@@ -527,5 +532,6 @@ class _Listener:
             self._give_rows_back(connection.submission)
         self._row_budget.sent(connection.reply_rows)
         self._poller.remove(connection.fd)
+        log_closed("line", connection.reader.origin.address)
         connection.close()
         self.acceptor.left(connection.host)

@@ -46,6 +46,7 @@ class LineSubmission(Generic[Owner]):
     __slots__ = (
         "_done",
         "answered_here",
+        "asked_here",
         "closes",
         "combine",
         "owner",
@@ -82,11 +83,20 @@ class LineSubmission(Generic[Owner]):
                 left_ms = max(request.options.timeout_ms - waited_ms, NOTICEABLE_MS)
                 self.requests[place] = replace(request, options=replace(request.options, timeout_ms=left_ms))
 
-    def answer_here(self, place: int, result: Result) -> None:
+    def answer_here(self, place: int, result: Result, request: object = None) -> None:
         """Add the result of a request that the service need not see."""
         if self.answered_here is None:
             self.answered_here = {}
+            self.asked_here: dict[int, object] = {}
         self.answered_here[place] = result
+        self.asked_here[place] = request
+
+    def asked(self) -> Iterator[object]:
+        """The request of each reply, in order."""
+        here = {} if self.answered_here is None else self.asked_here
+        others = iter(self.requests)
+        for place in range(len(self.tags)):
+            yield here[place] if place in here else next(others, None)
 
     def answer(self, results: Sequence[Result]) -> None:
         """See `Submission.answer`."""
@@ -127,7 +137,7 @@ def take_requests(submission: LineSubmission[Owner], lines: deque[ParsedLine]) -
         elif (type(request) is not Request or type(request.command) in CHECKS) and (
             result := answer_at_once(request)
         ) is not None:
-            submission.answer_here(len(tags), result)
+            submission.answer_here(len(tags), result, request)
             text_rows += len(result.rows) if isinstance(result, Answer) else 0
             is_full = text_rows > ROWS_MAX
         elif isinstance(request, Request):
