@@ -4,8 +4,8 @@ Brokers behind a proxy may share the address of one listener, so a broker is rep
 Listeners of different names are not compared. Brokers that were registered with BROKER REGISTER may have any address.
 """
 
-from collections import defaultdict
-from typing import NamedTuple
+from collections import Counter, defaultdict
+from typing import NamedTuple, TypeAlias
 
 from yakt.controller.sessions import BrokerSessions
 from yakt.image.state import State
@@ -16,6 +16,9 @@ from yakt.metadata.rows import BrokerRow
 from yakt.net.address import Address
 from yakt.queries.degraded import BROKERS_MAX
 from yakt.queries.in_words import numbers
+
+_Listener: TypeAlias = tuple[str, str, int]
+"""The name, host and port of a listener."""
 
 
 class SharedAddress(NamedTuple):
@@ -40,27 +43,35 @@ class SharedAddress(NamedTuple):
 
 def shared_addresses(state: State, sessions: BrokerSessions, cluster_id: str) -> list[SharedAddress]:
     """The addresses of the brokers that have none of their own. `sessions` are those of the active controller."""
-    advertisers: defaultdict[tuple[str, Address], list[BrokerRow]] = defaultdict(list)
-    for broker in state.brokers.rows():
-        if broker.active:
-            for listener in _listeners(broker):
-                advertisers[listener].append(broker)
+    active = [(broker, _listeners(broker)) for broker in state.brokers.rows() if broker.active]
+    counts = Counter(listener for _, listeners in active for listener in listeners)
+    unique = {listener for listener, count in counts.items() if count == 1}
 
+    # The leader calls this every second. Usually each broker has an address of its own, and nothing is left to do.
+    suspect = {listener for _, listeners in active if unique.isdisjoint(listeners) for listener in listeners}
+    if not suspect:
+        return []
+
+    advertisers: defaultdict[_Listener, list[BrokerRow]] = defaultdict(list)
+    for broker, listeners in active:
+        for listener in listeners:
+            if listener in suspect:
+                advertisers[listener].append(broker)
     shared = {}
     for listener, brokers in advertisers.items():
-        if len(brokers) > 1 and len(running := _running_together(brokers, sessions, cluster_id)) > 1:
+        if len(running := _running_together(brokers, sessions, cluster_id)) > 1:
             shared[listener] = running
 
     # Brokers that share several listeners are reported once.
     found: dict[tuple[int, ...], Address] = {}
-    for (_, address), brokers in shared.items():
+    for (_, host, port), brokers in shared.items():
         if any(all(listener in shared for listener in _listeners(broker)) for broker in brokers):
-            found.setdefault(tuple(sorted(broker.id for broker in brokers)), address)
+            found.setdefault(tuple(sorted(broker.id for broker in brokers)), Address(host, port))
     return [SharedAddress(address, list(broker_ids)) for broker_ids, address in sorted(found.items())]
 
 
-def _listeners(broker: BrokerRow) -> list[tuple[str, Address]]:
-    return [(point.name, Address(point.host.lower(), point.port)) for point in broker.end_points]
+def _listeners(broker: BrokerRow) -> list[_Listener]:
+    return [(point.name, point.host.lower(), point.port) for point in broker.end_points]
 
 
 def _running_together(brokers: list[BrokerRow], sessions: BrokerSessions, cluster_id: str) -> list[BrokerRow]:
