@@ -430,6 +430,7 @@ WARN: dict[type, Warn] = {
     c.AlterIsr: _alter_isr,
     c.SetFeatures: _set_features,
     c.AddAcls: access_warnings.add_acls,
+    c.AlterQuota: access_warnings.set_quotas,
     c.SetScramCredential: access_warnings.set_scram,
     c.DeleteScramCredentials: access_warnings.delete_scram,
 }

@@ -32,7 +32,7 @@ class Check:
         self._facts = facts
         self._question = question
         self._survey = TopicSurvey(state, facts, question.examples)
-        self._access = AccessSurvey(state, facts)
+        self._access = AccessSurvey(state, facts, question.examples)
 
     def work_out(self, topics: Sequence[str]) -> Iterator[None]:
         """Look at these topics and the ACLs, and yield about every millisecond, so that other work can run."""

@@ -1,19 +1,18 @@
-"""The findings about stored ACLs and passwords.
+"""The findings about stored ACLs, quotas and passwords.
 
 Their remedies take a permission away, and only the operator knows who relies on it. So these are advice, not commands.
 """
 
-import json
 from collections.abc import Iterator
 from typing import TypeAlias
 
 from yakt.image.state import State
 from yakt.metadata import acls
 from yakt.metadata.findings import Finding, NodeProfile, Risk
-from yakt.metadata.printable import printable
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
 from yakt.queries.check.facts import Facts
+from yakt.queries.check.names import NameSurvey, quoted
 
 PIECE = 500
 _ADVISED_MAX = 3
@@ -29,9 +28,10 @@ _Prefix: TypeAlias = tuple[int, str]
 class AccessSurvey:
     """Goes through the ACLs of a state that does not change meanwhile. Exhaust `work_out`, and then call `findings`."""
 
-    def __init__(self, state: State, facts: Facts) -> None:
+    def __init__(self, state: State, facts: Facts, examples: int) -> None:
         self._state = state
         self._facts = facts
+        self._names = NameSurvey(state, examples)
         self._has_acl = False
         self._has_cluster_acl = False
         self._open: list[AccessControlEntryRecord] = []
@@ -50,6 +50,11 @@ class AccessSurvey:
             self._overlaps += [(principal, prefix) for principal in self._intruders(prefix)]
             if count % PIECE == 0:
                 yield
+        if self._facts.sees_settings:  # QUOTA LIST needs the same permission.
+            for count, (_, quota) in enumerate(self._state.quotas.each(), 1):
+                self._names.note_quota(quota.record)
+                if count % PIECE == 0:
+                    yield
 
     def _note(self, acl: AccessControlEntryRecord) -> None:
         self._has_acl = True
@@ -57,6 +62,7 @@ class AccessSurvey:
 
         prefix = (acl.resource_type, acl.resource_name)
         if acl.permission_type != acls.ALLOW:
+            self._names.note_denial(acl)
             if acl.pattern_type == acls.PREFIXED and acl.operation == acls.ALL and acl.host == acls.WILDCARD:
                 self._denied.add((acl.principal, prefix))
         elif acl.principal in _ANYONE and _is_sweeping(acl):
@@ -75,6 +81,7 @@ class AccessSurvey:
 
     def findings(self) -> Iterator[Finding]:
         """The caller has made sure that the user may describe the cluster."""
+        yield from self._names.findings()
         if self._open:
             yield self._open_acls()
         if self._overlaps:
@@ -86,7 +93,7 @@ class AccessSurvey:
     def _open_acls(self) -> Finding:
         resources = sorted({_resource(acl.resource_type, acl.resource_name) for acl in self._open})
         deletions = [
-            f"ACL DELETE {_quoted(_resource(acl.resource_type, acl.resource_name))} "
+            f"ACL DELETE {quoted(_resource(acl.resource_type, acl.resource_name))} "
             f"pattern={acls.PATTERN_NAMES.get(acl.pattern_type)} principal={acl.principal} "
             f"operation={acls.OPERATION_NAMES[acl.operation]} permission=ALLOW"
             for acl in self._open[:_ADVISED_MAX]
@@ -103,7 +110,7 @@ class AccessSurvey:
     def _overlapping_prefixes(self) -> Finding:
         resources = sorted({_resource(*prefix) for _, prefix in self._overlaps})
         denials = [
-            f"ACL ADD {_quoted(_resource(*prefix))} pattern=PREFIXED principal={_quoted(principal)} operation=ALL "
+            f"ACL ADD {quoted(_resource(*prefix))} pattern=PREFIXED principal={quoted(principal)} operation=ALL "
             "permission=DENY"
             for principal, prefix in sorted(self._overlaps)[:_ADVISED_MAX]
         ]
@@ -123,7 +130,7 @@ class AccessSurvey:
             if any(self._state.scram.get((user, mechanism)) for mechanism in SCRAM_MECHANISMS)
         ]
         if users:
-            deletions = [f"SCRAM DELETE {_quoted(user)}" for user in users[:_ADVISED_MAX]]
+            deletions = [f"SCRAM DELETE {quoted(user)}" for user in users[:_ADVISED_MAX]]
             yield Finding(
                 Risk.SUPER_USER_PASSWORD,
                 "A super user that logs in by certificate also has a password.",
@@ -196,8 +203,3 @@ def _resource(kind: int, name: str) -> str:
 
 def _in_turn(commands: list[str]) -> str:
     return f"{' and '.join(commands)} and check again."
-
-
-def _quoted(name: str) -> str:
-    """Within a sentence, a client would take a bare name for a word, and its last dot for a full stop."""
-    return printable(json.dumps(name, ensure_ascii=False))
