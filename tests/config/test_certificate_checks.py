@@ -1,5 +1,7 @@
 """`yakt check-config` says beforehand what other nodes and clients would refuse, as warnings."""
 
+import subprocess
+import textwrap
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeAlias
@@ -65,3 +67,22 @@ def test_files_that_are_each_fine_but_do_not_fit_together(root: Issued, check: C
 def test_a_node_that_joins_is_told_the_command(root: Issued, check: Check) -> None:
     [line] = check(config_text(3, root.issue("n3.yakt.example").files()))
     assert "QUORUM ADD id=3 address=n3.yakt.example:7101" in line
+
+
+@pytest.mark.parametrize("part", ["authorities", "certificate"])
+def test_an_indented_certificate_is_named_and_not_trusted_until_it_is_repaired(
+    root: Issued, check: Check, part: str
+) -> None:
+    files = root.issue("n0.yakt.example").files()
+    path = getattr(files, part)
+    second = root.authority("second").pem.read_text()
+    path.write_text(f"{path.read_text()}{textwrap.indent(second, '# ')}")
+    assert check(config_text(0, files)) == []
+
+    path.write_text(f"{path.read_text()}{textwrap.indent(second, '    ')}")
+    [line] = check(config_text(0, files))
+    assert "the node ignores 1 of the" in line
+    assert len(files.read().for_clients.get_ca_certs()) == 1
+    subprocess.run(line.partition("remove them: ")[2].removesuffix(f" @ $.tls.{part}"), shell=True, check=True)
+    assert check(config_text(0, files)) == []
+    assert len(files.read().for_clients.get_ca_certs()) == 1 + (part == "authorities")

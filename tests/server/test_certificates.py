@@ -1,5 +1,6 @@
 """A running node and the files of its certificate: what replaces the one in use, and what is said about it."""
 
+import textwrap
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -8,6 +9,7 @@ from typing import Any
 import attrs
 import pytest
 import trio
+import trio.testing
 
 from tests.logs import capture_logs
 from tests.support.company import Issued, company_config, mount, new_root
@@ -107,3 +109,11 @@ async def test_a_certificate_of_a_clock_that_is_ahead_is_taken_when_its_time_com
         later = certificates.time.time() + 3601
         monkeypatch.setattr(certificates.time, "time", lambda: later)
         await until(lambda: "new.example" in keeper.credentials.dns_names)
+
+
+async def test_an_indented_ca_is_logged_at_the_start(issuing: Issued) -> None:
+    files = issuing.issue(HOST, CLIENTS).files()
+    files.authorities.write_text(files.authorities.read_text() + textwrap.indent(issuing.pem.read_text(), "  "))
+    async with running(keeper_of(files)) as lines:
+        await trio.testing.wait_all_tasks_blocked()
+    assert lines[0]["event"].startswith("the node ignores 1 of the 2 certificates")

@@ -9,7 +9,7 @@ from yakt.ids import NodeId
 from yakt.net.certificates import name_problem, names_of
 from yakt.net.chain import time_problem
 from yakt.net.node_certificate import Files, NodeCertificate
-from yakt.net.pem_files import CredentialsError
+from yakt.net.pem_files import CredentialsError, Part, skipped_certificates
 
 
 def peers_problem(config: Config, certificate: NodeCertificate, logged: Mapping[NodeId, str]) -> str | None:
@@ -44,6 +44,14 @@ def clients_problems(config: Config, certificate: NodeCertificate) -> dict[str, 
     }
 
 
+def skipped_warnings(config: Config) -> dict[Part, str]:
+    """A warning for each file with certificates that the node ignores. Loading those would widen its trust."""
+    if config.tls is None:
+        return {}
+    files: dict[Part, Path] = {"certificate": config.tls.certificate, "authorities": config.tls.authorities}
+    return {part: warning for part, path in files.items() if (warning := skipped_certificates(path))}
+
+
 def certificate_warnings(configs: Mapping[Path, Config]) -> Iterator[str]:
     """For `yakt check-config`: a line for each thing that clients, or nodes with these files, would refuse."""
     read: dict[Path, NodeCertificate] = {}
@@ -55,6 +63,7 @@ def certificate_warnings(configs: Mapping[Path, Config]) -> Iterator[str]:
                 yield f"{path}: {exc} @ $.tls.{exc.part}"
     for path, certificate in read.items():
         config = configs[path]
+        yield from (f"{path}: {warning} @ $.tls.{part}" for part, warning in skipped_warnings(config).items())
         by_peers = peers_problem(config, certificate, {})
         found = [time_problem(certificate.chain, time.time()), by_peers or _joining(config, certificate)]
         found += clients_problems(config, certificate).values()

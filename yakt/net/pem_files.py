@@ -76,6 +76,22 @@ def certificates_in(path: Path) -> list[str]:
         return []
 
 
+def skipped_certificates(path: Path) -> str | None:
+    """A warning if OpenSSL loads the file, but passes over some of its certificates. Kafka reads indented ones."""
+    try:
+        data = _read(path)
+    except OSError:
+        return None
+    # Without its NULs, a part in UTF-16 is found too. A certificate that is commented out is meant to be skipped.
+    present = re.findall(rb"(?m)^[^#\n]{0,200}?BEGIN.{1,12}CERTIFICATE(?! REQUEST)", data.replace(b"\0", b""))
+    loaded = re.findall(rb"(?m)^(?:\xef\xbb\xbf)?-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[ \t\r]*$", data)
+    if (count := len(present) - len(loaded)) <= 0:
+        return None
+    reformatted = "has a BEGIN line that is not alone on its line, or not in ASCII; copy that certificate again"
+    cause = _damage(data, shell_path(path)) or reformatted
+    return f'the node ignores {count} of the {len(present)} certificates in "{path}", because the file {cause}'
+
+
 def _has_certificates(path: Path) -> bool:
     try:
         if not _LABEL.search(data := _read(path)) or b"CERTIFICATE-----" not in data:

@@ -3,6 +3,7 @@
 import re
 import socket
 import subprocess
+import textwrap
 from pathlib import Path
 
 import pytest
@@ -119,3 +120,10 @@ def test_a_harmful_edit_of_the_file_is_an_obstacle(machine, old, new, words):
     file = Path("node3001.toml")
     file.write_text(file.read_text().replace(old, new))
     assert words in machine.check(5)
+
+
+def test_a_ca_that_only_kafka_reads_is_named(machine, root):
+    stores = pem_stores(root.issue("k1")).replace(str(root.pem), "trusted")
+    Path("trusted").write_text(root.pem.read_text() + textwrap.indent(root.authority("second").pem.read_text(), "  "))
+    assert "the node ignores 1 of the 2 certificates" in machine.translate(stores)
+    assert "leading spaces" in machine.check(0)

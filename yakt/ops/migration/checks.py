@@ -13,7 +13,7 @@ from pathlib import Path
 
 import attrs
 
-from yakt.config.certificate_checks import clients_problems, files_of, peers_problem
+from yakt.config.certificate_checks import clients_problems, files_of, peers_problem, skipped_warnings
 from yakt.config.cluster_id import format_cluster_id
 from yakt.config.file import parse_config, read_text
 from yakt.config.settings import Config
@@ -158,6 +158,7 @@ def _check_certificate(config: Config, findings: Findings) -> str | None:
     except CredentialsError as exc:
         findings.obstacles.append(f"{_CANNOT_START}: {exc} @ $.tls.{exc.part}")
         return None
+    findings.warnings += skipped_warnings(config).values()
     if refusal := peers_problem(config, certificate, {}):
         findings.obstacles.append(
             f"{refusal}. Nodes always check each other's host, and ignore the CN: have a certificate issued with the "
