@@ -9,10 +9,12 @@ import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from itertools import takewhile
+from pathlib import Path
 from typing import Any
 
 from yakt.client.secret_arguments import shown_arguments
 from yakt.console.connection_options import repetition_warning
+from yakt.console.home_directory import expand_home
 from yakt.console.output import complain
 from yakt.metadata.secret_text import SECRET_WORD
 
@@ -77,6 +79,12 @@ class CheckingParser(argparse.ArgumentParser):
             words_before = takewhile(lambda word: word != value, self._words)
             value = shown_arguments([str(value)], [*words_before, str(value)])
         super()._check_value(action, value)
+
+    def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
+        value = super()._get_value(action, arg_string)
+        if arg_string.startswith("~") and (isinstance(value, Path) or action.metavar == "FILE"):
+            return super()._get_value(action, expand_home(arg_string))
+        return value
 
     def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
         # No public hook sees the text of every argument: an action gets Path("."), and cannot tell that it was "".

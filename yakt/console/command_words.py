@@ -11,13 +11,17 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from yakt.console.connection_options import repetition_warning
+from yakt.console.home_directory import expand_home
 from yakt.console.output import complain
 from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS, OptionError
 from yakt.line.requests import DRY_RUN_NAMES, line_of_arguments, looks_like_flag
 
 PASSWORD = "password="
 """Without a value, the password is asked for."""
+PASSWORD_LENGTH_MAX = 1024
+"""The most that SCRAM SET accepts. Standard input may be endless."""
 _PASSWORD_WORDS_MAX = 4
+_FILE_FLAGS = (*(flag for flag, option in CONNECTION_OPTIONS.items() if option.form == "FILE"), "--command-config")
 _UPPER_CASE_CHOICES = ("permission", "pattern", "operation", "mechanism")
 _MAY_HAVE_UNIT = ("timeout", "wait", "session", "at", "since", "producer_byte_rate", "consumer_byte_rate")
 _MAY_BE_PLAIN_LIST = ("brokers", "replicas", "isr", "assignment")
@@ -52,6 +56,7 @@ def read_command(words: Sequence[str], more: Mapping[str, str] | None = None) ->
         _warn(repetition_warning(flag))
     items = [f"{PASSWORD}{json.dumps(_read_password())}" if item == PASSWORD else item for item in items]
     valued = {flag: value for flag, value in options.items() if flag not in FORMAT_OPTIONS}
+    valued |= {flag: expand_home(valued[flag]) for flag in _FILE_FLAGS if flag in valued}
     return TypedCommand(line_of_arguments(items), valued, "--json" in options, "--raw" in options)
 
 
@@ -162,4 +167,16 @@ def _read_password() -> str:
         import getpass
 
         return getpass.getpass("password: ")
-    return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
+
+    not_text = "the password on standard input is not text in UTF-8, but perhaps in UTF-16: save it as UTF-8"
+    try:
+        password = sys.stdin.readline(PASSWORD_LENGTH_MAX + 3).removeprefix("\ufeff").rstrip("\r\n")
+    except UnicodeDecodeError:
+        raise ValueError(not_text) from None
+    if len(password) > PASSWORD_LENGTH_MAX:
+        raise ValueError(
+            f"the first line of standard input is longer than {PASSWORD_LENGTH_MAX} characters: give only the password"
+        )
+    if re.search("[\0\udc80-\udcff]", password):
+        raise ValueError(not_text)
+    return password

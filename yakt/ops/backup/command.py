@@ -9,6 +9,7 @@ from pathlib import Path
 
 from yakt.console.connection_options import ConnectionOptions, add_connection_options
 from yakt.console.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
+from yakt.console.home_directory import expand_home
 from yakt.console.output import complain
 from yakt.errors import NotReachedError, RefusedError
 from yakt.logfiles.files import LogFileError
@@ -33,6 +34,7 @@ A node also has internal snapshots of its own. The subcommands `create`, `list` 
     saving = commands.add_parser("save", help="back up the metadata of a running cluster to a file")
     saving.add_argument(
         "file",
+        type=expand_home,
         help="the file to create; a directory, in which the file gets Kafka's snapshot name; or - for standard output",
     )
     add_connection_options(saving)
