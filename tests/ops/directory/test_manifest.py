@@ -6,8 +6,9 @@ import pytest
 import tomli
 
 from tests.support.init_directories import ADMIN, edit, init
+from yakt.errors import ConfigError
 from yakt.ops.directory.layout import plan_cluster
-from yakt.ops.directory.manifest import format_manifest, rewrite_manifest
+from yakt.ops.directory.manifest import format_manifest, parse_manifest, rewrite_manifest
 
 LAYOUT = plan_cluster(Path("/c"), "A" * 22, "4.2", "n1,n2,n3", "b1")
 TEXT = format_manifest(LAYOUT)
@@ -61,3 +62,8 @@ def test_a_task_keeps_unknown_keys():
     edit("admin/init.toml", "removed_ids", 'broker = "b4"\nremoved_ids')
     assert "Did you mean brokers in [current]?" in init("--add-brokers b4")
     assert tomli.loads((ADMIN / "init.toml").read_text())["current"]["broker"] == "b4"
+
+
+def test_a_curly_quote_is_named():
+    with pytest.raises(ConfigError, match=r'line \d+: column \d+ has the character U\+201C .*: replace it by "'):
+        parse_manifest(Path("/c"), TEXT.replace('"4.2"', "“4.2”"))

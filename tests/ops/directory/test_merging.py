@@ -10,7 +10,8 @@ import tomli
 import yaml
 
 from tests.support.seeds import choose_seed
-from yakt.ops.directory.merging import merge
+from yakt.ops.directory.merging import merge, with_property
+from yakt.storage import properties
 from yakt.storage.properties import parse
 
 
@@ -92,3 +93,8 @@ def test_a_list_that_has_the_change_already_keeps_its_layout():
     write, _ = FILES["server.properties"]
     edited = "controller.quorum.bootstrap.servers = n3:1, \\\n  n1:1\n"
     assert merge(Path("server.properties"), write(nodes([1, 2])), write(nodes([1, 3])), edited) == (edited, [])
+
+
+@pytest.mark.parametrize("end", ["", "\n", "\r\n"])
+def test_a_new_line_does_not_continue_a_value_that_ends_with_a_backslash(end):
+    assert properties.parse(with_property(f"a=1\\{end}", "b", "2")) == {"a": "1", "b": "2"}

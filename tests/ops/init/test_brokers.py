@@ -228,3 +228,32 @@ def test_the_file_that_a_move_by_0_9_0_has_left_behind_is_named_until_it_is_dele
     assert "b3/server.properties is an earlier file of broker 13. Copy its edits" in init("--update")
     (CLUSTER / "b3/server.properties").unlink()
     assert init("--update") == UNCHANGED
+
+
+@pytest.mark.parametrize("option", ["--add-brokers", "--add-nodes", "--move-node n3"])
+def test_hosts_without_commas_are_not_taken_for_a_rack(option):
+    assert "separate the hosts by commas" in refused(f"{option} 'b4=a b5=b'")
+
+
+def test_a_directory_with_hosts_in_a_rack_keeps_working_with_a_warning(monkeypatch):
+    create = "init old --hosts n1 --brokers 'b1=a b2=b' --release-version 4.2"
+    assert "separate the hosts by commas" in yakt(create, status=1)
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("yakt.ops.init.command._check_racks", lambda _: None)
+        yakt(create)
+    assert 'The rack "a b2=b" of b1 seems to include other hosts' in yakt("init old --update")
+
+    for file in (Path("old/admin/init.toml"), Path("old/b1/server.properties")):
+        file.write_text(file.read_text().replace("a b2=b", "a"))
+    assert "seems to include" not in yakt("init old --add-brokers 'b2=rack b'")
+    assert [read_properties(Path("old", host, "server.properties"))["broker.rack"] for host in ("b1", "b2")] == [
+        "a", "rack b",
+    ]  # fmt: skip
+
+
+def test_a_line_that_a_byte_order_mark_hides_is_named_and_not_inherited():
+    for host in BROKERS:
+        file = CLUSTER / host / "server.properties"
+        file.write_text(f"\ufefflog.retention.hours=1\n{file.read_text()}")
+    assert "Kafka ignores its line for log.retention.hours" in init("--add-brokers b4")
+    assert "log.retention.hours" not in properties("b4")

@@ -29,7 +29,8 @@ def new_broker(*edits, prefix="b", deleted=""):
 
 
 @pytest.mark.parametrize(
-    "spelling", ["=-1", " = -1 \r\n", ": -1\rx=1\r", " -1", "=\\\n  -1", "=1\nlog.retention.hours=-1"]
+    "spelling",
+    ["=-1", " = -1 \r\n", ": -1\rx=1\r", " -1", "=\\\n  -1", "=-1\\", "=-1\\\n", "=1\nlog.retention.hours=-1"],
 )
 def test_a_shared_edit_is_inherited_in_every_spelling(spelling):
     gained, report = new_broker("log.retention.hours=-1", f"log.retention.hours{spelling}")

@@ -1,15 +1,17 @@
 """`yakt reassign plan` as it is typed, on an assignment in JSON."""
 
 import json
+import os
 import re
 import sys
+import tracemalloc
 
 import pytest
 
 from tests.support.loopback import refusing_address
 from tests.support.releases import SOURCES
 from yakt import cli
-from yakt.ops.reassign import plan_command
+from yakt.ops.reassign import plan_command, topic_patterns
 
 CURRENT = [[1, 2], [2, 3], [3, 1]]
 SOURCE = ("--from", "current.json", "--brokers", "1,2,3")
@@ -152,3 +154,46 @@ def test_a_cluster_that_is_not_reached_has_its_own_exit_status(tmp_path, option)
     with refusing_address() as closed:
         assert plan("p.json", "--balance", option, str(closed)) == 3
     assert not (tmp_path / "p.json").exists()
+
+
+@pytest.mark.parametrize("brokers", ["1=a 2=b 3=c", "1=a;2=b,3=c", "1=a\n2=b\n3=c"])
+def test_brokers_without_commas_are_not_taken_for_a_rack(brokers, capsys):
+    assert plan("p.json", "--balance", "--from", "current.json", "--brokers", brokers) == 2
+    assert "separate the brokers by commas" in capsys.readouterr().err
+    assert plan("p.json", "--balance", "--from", "current.json", "--brokers", "1=rack 1, 2=dc=b,3=c") == 0
+
+
+def test_plain_topic_names_are_not_matched_as_patterns(monkeypatch, capsys):
+    monkeypatch.setattr(topic_patterns, "fnmatchcase", None)
+    assert plan("p.json", "--drain", "3", "--topics", "t,u", *SOURCE) == 0
+    printed = capsys.readouterr()
+    assert "moves=2" in printed.out
+    assert printed.err == "yakt: warning: no topic matches u in --topics\n"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "words"),
+    [
+        ('"topic"', "“topic”", 'U+201C (left double quotation mark): replace it by "'),
+        ('"t"', '"t”', 'U+201D (right double quotation mark): replace it by "'),
+        (" 1,", "\u00a01,", "U+00A0 (no-break space): replace it by a normal space"),
+    ],
+)
+def test_a_character_of_a_word_processor_is_named(tmp_path, capsys, old, new, words):
+    file = tmp_path / "current.json"
+    file.write_text("\n" + file.read_text().replace(old, new, 1))
+    assert plan("p.json", "--drain", "3", *SOURCE) == 1
+    assert f"line 2 has the character {words}" in capsys.readouterr().err
+
+
+def test_a_huge_file_is_refused_without_reading_it(tmp_path, capsys):
+    os.truncate(tmp_path / "current.json", 2 << 30)
+    tracemalloc.start()
+    try:
+        assert plan("p.json", "--drain", "3", *SOURCE) == 1
+        assert plan("p.json", "--drain", "3", "--from", "/dev/zero", "--brokers", "1") == 1
+        peak_bytes = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert re.search("larger than 1 GiB.*\n.*not in the JSON format", capsys.readouterr().err)
+    assert peak_bytes < 200 << 20

@@ -1,6 +1,7 @@
 """The servers of a cluster: their ids, hosts and racks. No name is looked up, because the hosts may not exist yet."""
 
 import ipaddress
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -204,9 +205,24 @@ def _parse_host(text: str) -> str:
     return host
 
 
+def includes_hosts(rack: str) -> bool:
+    """Whether a rack seems to be the rest of a list whose hosts are not separated by commas, as in `a b2=b b3=c`."""
+    return re.search(r"[\s;|、\uff0c][\w.:\[\]-]+ ?=", rack) is not None
+
+
+def refuse_joined_hosts(option: str, text: str) -> None:
+    """Raise ConfigError if an argument has such a rack. A directory that has one already must keep working."""
+    for entry in text.split(","):
+        rack = entry.partition("=")[2].strip()
+        if includes_hosts(rack) and rack.isprintable():  # `_parse_rack` refuses the others.
+            problem = f'the rack "{rack[:40]}" seems to include other hosts'
+            raise refusal(f"{option}: {problem}: separate the hosts by commas")
+
+
 def _parse_rack(text: str) -> str:
     if not 1 <= len(text) <= RACK_LENGTH_MAX or not text.isprintable():
-        raise ValueError(f'"{text[:40]}" is not a rack: use 1 to {RACK_LENGTH_MAX} printable characters')
+        advice = f"use 1 to {RACK_LENGTH_MAX} printable characters, and separate the hosts by commas"
+        raise ValueError(f'"{text[:40]}" is not a rack: {advice}')
     return text
 
 

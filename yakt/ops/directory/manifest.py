@@ -10,6 +10,7 @@ import attrs
 import msgspec
 import tomli
 
+from yakt.config.syntax_errors import explain_toml_error
 from yakt.errors import ConfigError
 from yakt.metadata.recommended import Setting
 from yakt.ops.directory.formats import decoded, toml_key, toml_lines, toml_table
@@ -133,7 +134,7 @@ def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
         advice = f"name the directory that `yakt init` wrote for the cluster. If the file is lost, {IF_LOST}"
         raise refusal(f"{path} does not exist: {advice}")
     try:
-        manifest = msgspec.toml.decode(decoded(text), type=_Manifest)
+        manifest = msgspec.convert(tomli.loads(decoded(text)), _Manifest)
         cluster = manifest.cluster
         first = plan_cluster(directory, cluster.id, cluster.release_version, cluster.hosts, cluster.brokers)
         if (current := manifest.current) is None:
@@ -148,6 +149,9 @@ def parse_manifest(directory: Path, text: str | None) -> tuple[Layout, bool]:
         broker_ids = {broker.id for broker in layout.brokers}
         checked(attrs.evolve(layout, removed_ids=layout.removed_ids - broker_ids), "[current]")
         return layout, True
+    except tomli.TOMLDecodeError as exc:
+        problem = f"line {exc.lineno}: {explain_toml_error(exc)}"
+        raise refusal(f"{path} is damaged: {problem}; correct it, or restore it from a backup") from None
     except (msgspec.DecodeError, RecursionError, ValueError) as exc:
         raise refusal(f"{path} is damaged: {exc}; correct it, or restore it from a backup") from None
     except ConfigError as exc:

@@ -112,12 +112,18 @@ def with_property(text: str, key: str, value: str | None) -> str:
     found = entries(Path("server.properties"), text).get(key)
     line = "" if value is None else java_properties([Setting(key, value)])
     if found is None:
-        return text.removesuffix("\n") + "\n" + line
+        return _with_last_line(text, line)
     before = text[: found.start]
     after = text[found.end :]
     if value is None:
         return re.sub(r"(?m)^#.*\n\Z", "", before) + after.removeprefix("\n")
     return before + line.removesuffix("\n") + after
+
+
+def _with_last_line(text: str, line: str) -> str:
+    """After a backslash at the end of the text, an empty line keeps the new line from continuing the last value."""
+    ended = text.removesuffix("\n") + "\n"
+    return ended + ("\n" if ended.endswith(("\\\n", "\\\r\n")) else "") + line
 
 
 def _carry_over(path: Path, text: str, old: Any, wanted: Entry) -> str:
@@ -152,7 +158,7 @@ def _has(path: Path, text: str, wanted: Entry) -> bool:
 def _insert(path: Path, text: str, wanted: Entry) -> str:
     line = f"{wanted.lead}{wanted.written}\n"
     if path.suffix != ".toml":
-        return text.removesuffix("\n") + "\n" + line
+        return _with_last_line(text, line)
     header = f"[{wanted.key.rpartition('.')[0]}]\n"
     before, found, after = text.partition(f"\n{header}")
     if found:
@@ -253,11 +259,11 @@ def _read_value(path: Path, rest: str) -> tuple[str, Any]:
     for line_end in line_ends:
         written = rest[: line_end.start()]
         with suppress(ValueError, RecursionError):
-            return written, _parse_value(path, written)
+            return written, _parse_value(path, written, is_at_end=written == rest)
     return "", None
 
 
-def _parse_value(path: Path, written: str) -> Any:
+def _parse_value(path: Path, written: str, *, is_at_end: bool) -> Any:
     if path.suffix == ".toml":
         return tomli.loads(f"value = {written}")["value"]
     if path.suffix == ".yml":
@@ -266,7 +272,8 @@ def _parse_value(path: Path, written: str) -> Any:
         return " ".join(shlex.split(written, comments=True))
     if path.name == "librdkafka.properties":
         return written
-    if (len(written) - len(written.rstrip("\\"))) % 2:
+    # Java drops a backslash at the very end of a file.
+    if (len(written) - len(written.rstrip("\\"))) % 2 and not is_at_end:
         raise ValueError("the value continues in the next line")
 
     # Kafka reads its files as Latin-1, whatever an editor has saved, and trims only ASCII.

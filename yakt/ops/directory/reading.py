@@ -119,6 +119,7 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
         typed_nodes=corrections.typed_nodes(lists),
         corrections=[
             *of_lists,
+            *corrections.of_racks(layout),
             *old_records.files_left_behind(layout, moves, files, unedited),
             *(_skipped(file, error) for file, error in unreadable.items()),
         ],

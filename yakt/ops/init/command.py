@@ -13,7 +13,7 @@ from yakt.console.invocation import find_program
 from yakt.metadata.kafka_releases import NEWEST_RELEASE
 from yakt.ops.certs import AUTHORITY_DAYS, DAYS, renewal_obstacle
 from yakt.ops.directory import disk, logins, templates
-from yakt.ops.directory.layout import Layout, plan_cluster, refusal
+from yakt.ops.directory.layout import Layout, plan_cluster, refusal, refuse_joined_hosts
 from yakt.ops.directory.manifest import format_manifest
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, GITIGNORE, JOURNAL, MANIFEST, RECORD, STEPS
 from yakt.ops.directory.secrets_in_git import IGNORED
@@ -83,6 +83,7 @@ def run(arguments: argparse.Namespace) -> int:
     directory = Path(os.path.realpath(arguments.directory))
 
     tasks = list(_tasks(arguments))
+    _check_racks(arguments)
     if len(tasks) > 1:
         raise refusal("each task has its own steps: give one at a time, and follow its steps before the next")
     if tasks:
@@ -96,6 +97,20 @@ def run(arguments: argparse.Namespace) -> int:
     else:
         _create_cluster(directory, arguments)
     return DONE
+
+
+def _check_racks(arguments: argparse.Namespace) -> None:
+    lists = {
+        "--hosts": arguments.hosts,
+        "--brokers": arguments.brokers,
+        "--add-brokers": arguments.add_brokers,
+        "--add-nodes": arguments.add_nodes,
+        "--remove-nodes": arguments.remove_nodes,
+        "--move-node": arguments.move_node,
+    }
+    for option, texts in lists.items():
+        for text in texts or ():
+            refuse_joined_hosts(option, text)
 
 
 def _create_cluster(directory: Path, arguments: argparse.Namespace) -> None:

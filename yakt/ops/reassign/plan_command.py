@@ -1,6 +1,7 @@
 """`yakt reassign plan`: reads the assignment from a source, plans, writes the file, and shows the effects."""
 
 import argparse
+import re
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -169,6 +170,8 @@ def _parse_brokers(text: str) -> list[Broker]:
     brokers: dict[int, Broker] = {}
     for word in _words(text):
         number, _, rack = word.partition("=")
+        if re.search(r"[\s;|、\uff0c][0-9]+ ?=", rack.strip()):
+            raise ValueError(f"the rack {rack[:40]!r} seems to include other brokers: separate the brokers by commas")
         broker = Broker(_parse_id(number.strip()), rack.strip() or None)
         if brokers.setdefault(broker.id, broker) != broker:
             raise ValueError(f"broker {broker.id} is named twice, with different racks")

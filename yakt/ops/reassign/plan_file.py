@@ -27,6 +27,7 @@ from yakt.storage.files import sync_file, sync_path
 
 SIZE_MAX = 1 << 30
 """A million entries take about 130 MB."""
+_PIECE_BYTES = 1 << 24
 
 
 class PlanFileError(YaktError):
@@ -117,12 +118,19 @@ def _exists(path: Path) -> PlanFileError:
 
 
 def _read(path: Path, file: BinaryIO) -> bytes:
+    too_large = PlanFileError(f"{path} is larger than 1 GiB, so it is not a plan: name the plan's JSON file")
+    if os.fstat(file.fileno()).st_size > SIZE_MAX:
+        raise too_large
+
+    # A pipe or a device has no size, and may be endless.
     pieces, size = [], 0
-    while piece := file.read(1 << 24):
+    while piece := file.read(_PIECE_BYTES):
         pieces.append(piece)
         size += len(piece)
         if size > SIZE_MAX:
-            raise PlanFileError(f"{path} is larger than 1 GiB, so it is not a plan")
+            raise too_large
+        if b"{" not in pieces[0]:  # This is no plan, which its start is enough to show.
+            break
     try:
         return plan_format.as_utf8(b"".join(pieces))
     except ValueError as exc:

@@ -13,6 +13,7 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 
+from yakt.config.syntax_errors import LOOKALIKES, explain_character
 from yakt.errors import RefusedError
 from yakt.ids import parse_uuid
 from yakt.metadata.printable import printable
@@ -130,6 +131,15 @@ def _syntax_error(text: bytes, error: msgspec.DecodeError) -> str:
         )
     found = re.search(r"\(byte (\d+)\)", str(error))
     place = int(found[1]) if found else len(text)
+
+    # After a curly closing quote, the parser stops only at the next straight one, so the cause can lie before `place`.
+    start = max(place - 1000, 0)
+    near = text[start : place + 4].decode(errors="ignore")
+    for index, character in enumerate(near):
+        if not character.isascii() and (character in LOOKALIKES or not character.isprintable()):
+            line = text.count(b"\n", 0, start) + near.count("\n", 0, index) + 1
+            return f"line {line} has {explain_character(character)}"
+
     line, rest = text.count(b"\n", 0, place) + 1, text[place : place + 20].decode(errors="replace")
     return f"line {line}: {error}" + (f", at {rest!r}" if rest else "")
 

@@ -13,7 +13,7 @@ from yakt.metadata import recommended
 from yakt.ops.directory import broker_files
 from yakt.ops.directory.broker_files import id_in, path_of
 from yakt.ops.directory.broker_moves import move_marker
-from yakt.ops.directory.layout import Layout, Server
+from yakt.ops.directory.layout import Layout, Server, includes_hosts
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, MANIFEST, Files
 from yakt.ops.directory.server_files import node_configs, removed_node_ids
 from yakt.quoting import shell_word
@@ -58,6 +58,17 @@ def of_0_8_0(lists: Lists) -> Iterator[Correction]:
         if servers:
             names = ", ".join(f"{server.id}@{server.host}" for server in sorted(servers))
             yield Correction(f"{MANIFEST} is from YAKt 0.8.0. By its other files, the cluster {difference} {names}.")
+
+
+def of_racks(layout: Layout) -> Iterator[Correction]:
+    """Earlier releases have taken the rest of a list without commas for the rack of its first host."""
+    for host, rack in dict.fromkeys((server.host, server.rack) for server in (*layout.nodes, *layout.brokers)):
+        if includes_hosts(rack):
+            yield Correction(
+                f'The rack "{rack}" of {host} seems to include other hosts, which were not added. Add them with '
+                f"--add-brokers or --add-nodes, separated by commas. Correct the rack in {MANIFEST}, and in "
+                "`broker.rack` of the host's server.properties."
+            )
 
 
 def typed_nodes(lists: Lists) -> list[Server]:

@@ -85,7 +85,19 @@ def _other_brokers(change: Change, heirs: Sequence[Server]) -> Iterator[OtherBro
         if id_in(text) is None:
             change.hand_edits.append(f"{path} is missing or unreadable: compare with that broker's file on its host")
         else:
+            change.warnings.extend(_hidden_first_line(path, text))
             yield OtherBroker(broker, properties_in(change.derived[path]), properties_in(text))
+
+
+def _hidden_first_line(path: Path, text: str) -> Iterator[str]:
+    """The line is not inherited, because a retention that the other brokers ignore could delete their records."""
+    first_line = text.partition("\n")[0]
+    if first_line.startswith("\ufeff"):
+        for key in properties_in(first_line[1:]):
+            yield (
+                f"{path} starts with a byte order mark, so Kafka ignores its line for {key}, and no new broker gets "
+                "that line. If you want it, save the file without the mark, and copy the line to the new files."
+            )
 
 
 def _derive_inherited_file(change: Change, broker: Server, others: Sequence[OtherBroker]) -> None:

@@ -1,7 +1,6 @@
 """Checks after the last move whether the plan's goals were reached. The cluster may have changed since it was made."""
 
 from collections import Counter
-from fnmatch import fnmatchcase
 
 import trio
 
@@ -14,6 +13,7 @@ from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.executor.rounds import ROUND_S
 from yakt.ops.reassign.executor.schedule import SETTLE_S
 from yakt.ops.reassign.model import Plan
+from yakt.ops.reassign.topic_patterns import matching_names
 
 
 async def check_goals(admin: Admin, plan: Plan, report: Report, handovers: Handovers) -> bool:
@@ -80,10 +80,11 @@ async def _check_demoted(admin: Admin, plan: Plan, report: Report, handovers: Ha
 
 
 def _led_by_demoted(plan: Plan, metadata: Metadata) -> dict[PartitionName, PartitionState]:
+    selected = matching_names(metadata.topics, plan.demote_topics or ("*",))
     return {
         (name, number): partition
         for name, topic in metadata.topics.items()
-        if any(fnmatchcase(name, pattern) for pattern in plan.demote_topics or ("*",))
+        if name in selected
         for number, partition in topic.partitions.items()
         if partition.leader in plan.demote
     }

@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 
 from yakt.metadata.printable import printable
 from yakt.ops.reassign.model import Assignment, Plan, Replicas, name_of
@@ -12,6 +11,7 @@ from yakt.ops.reassign.planner.planning import replica_counts
 from yakt.ops.reassign.planner.sized.capacity import stored_bytes
 from yakt.ops.reassign.planner.sized.obstacles import Obstacles
 from yakt.ops.reassign.space import Forecast
+from yakt.ops.reassign.topic_patterns import matching_names
 
 _CROWDED = 1.25
 """Warn if a broker ends up with this many times as many replicas as a broker in another rack."""
@@ -56,8 +56,9 @@ def warnings(assignment: Assignment, goals: Goals, plan: Plan, effects: Effects)
     """Where the plan falls short of what the operator probably expects."""
     if goals.racks and goals.ignore_racks:
         yield "--racks has no effect together with --ignore-racks"
+    names = {topic.name for topic in assignment.topics}
     for pattern in goals.topics or ():
-        if not any(fnmatchcase(topic.name, pattern) for topic in assignment.topics):
+        if not matching_names(names, [pattern]):
             yield f"no topic matches {printable(pattern)} in --topics"
     for one in sorted(goals.drain):
         if left := effects.replicas_after[one]:

@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Callable, Sequence
-from fnmatch import fnmatchcase
 from functools import partial
 from itertools import chain
 
@@ -15,6 +14,7 @@ from yakt.ops.reassign.planner.replicas import choose_replicas
 from yakt.ops.reassign.planner.sized.capacity import HEADROOM
 from yakt.ops.reassign.planner.sized.placing import place_by_size
 from yakt.ops.reassign.space import Forecast
+from yakt.ops.reassign.topic_patterns import matching_names
 
 
 def plan(assignment: Assignment, goals: Goals, on_progress: Callable[[str, int], None] = lambda *_: None) -> Plan:
@@ -97,7 +97,8 @@ def replica_counts(topics: Sequence[Topic]) -> Counter[int]:
 def select_topics(topics: Sequence[Topic], patterns: Sequence[str] | None) -> list[Topic]:
     """The topics that match a pattern, or all, in the order of their names. Raises PlanningError if none matches."""
     if patterns is not None:
-        topics = [topic for topic in topics if any(fnmatchcase(topic.name, pattern) for pattern in patterns)]
+        selected = matching_names({topic.name for topic in topics}, patterns)
+        topics = [topic for topic in topics if topic.name in selected]
         if not topics:
             raise PlanningError(
                 f"no topic matches --topics {printable(','.join(patterns))}: it takes names, and shell patterns such "
