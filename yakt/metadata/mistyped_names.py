@@ -54,7 +54,7 @@ def acl_mistakes(acl: acls.Acl) -> list[Mistake]:
 def quota_mistakes(entity: Sequence[tuple[str, str | None]]) -> Iterator[Mistake]:
     """The mistakes in the entity of a quota. An invalid IP address is refused, and so is not judged here."""
     for kind, name in entity:
-        if not name or kind == "ip":
+        if not name or kind == "ip" or (name != acls.WILDCARD and _PLAIN_NAME.fullmatch(name)):
             continue
         meant = _without_type(name) if kind == "user" else _trimmed(name)
         if meant.endswith("*"):
