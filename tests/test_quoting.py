@@ -19,7 +19,7 @@ from yakt.metadata.printable import printable
 from yakt.net.node_certificate import _check_file
 from yakt.net.pem_files import CredentialsError
 from yakt.ops.follow.requests import _not_permitted
-from yakt.quoting import shell_path, shell_word, shell_words
+from yakt.quoting import shell_name, shell_option, shell_path, shell_word, shell_words
 
 PIECES = [
     *" \t\n\r\x01\x1b\x7f\x85'\"`\\$!#%&()*;<=>?[]{}|~^-,:/07an",
@@ -67,6 +67,11 @@ def test_a_file_is_not_taken_for_an_option(tmp_path: Path) -> None:
     (tmp_path / "-n x").write_text("content")
     done = subprocess.run(["sh", "-c", f"cat {shell_path('-n x')}"], cwd=tmp_path, capture_output=True, check=True)
     assert done.stdout == b"content"
+
+
+def test_a_topic_is_not_taken_for_an_option(tmp_path: Path) -> None:
+    printed = " ".join([*map(shell_name, ["-x:0", "x:0"]), *(shell_option("--except", one) for one in ["-x", "x"])])
+    assert read_back(printed, tmp_path) == [b'"-x:0"', b"x:0", b"--except=-x", b"--except", b"x"]
 
 
 PACKAGE = Path(yakt.__file__).parent

@@ -24,8 +24,8 @@ _NAMED_ESCAPES = {"\t": r"\t", "\n": r"\n", "\r": r"\r"}
 def shell_word(value: object) -> str:
     """The text of a value as one word for a shell: unchanged if it is plain, and otherwise in quotes.
 
-    Quotes cannot keep a program from taking a leading `-` for an option. Use `shell_path` for a file, and
-    `--option=VALUE` for other values that may start with it.
+    Quotes cannot keep a program from taking a leading `-` for an option. If a value may start with it, use
+    `shell_path`, `shell_name` or `shell_option`.
     """
     text = str(value)
     if not text.isprintable() and re.search(f"[{UNPRINTABLE}]", text):
@@ -38,6 +38,16 @@ def shell_path(path: object) -> str:
     """A file's name as one word for a shell, which no program takes for an option."""
     text = str(path)
     return shell_word(f"./{text}" if text.startswith("-") else text)
+
+
+def shell_name(name: str) -> str:
+    """The name of a topic or a partition as an argument of `yakt`, which takes no JSON string for an option."""
+    return shell_word(f'"{name}"' if name.startswith("-") else name)
+
+
+def shell_option(option: str, value: str) -> str:
+    """A long option with its value, which no program takes for another option."""
+    return f"{option}{'=' if value.startswith('-') else ' '}{shell_word(value)}"
 
 
 def shell_words(values: Iterable[object]) -> str:

@@ -92,6 +92,7 @@ def test_no_secret_is_logged_and_nothing_at_the_default_level(nodes: Nodes) -> N
     lines = [
         f"SCRAM SET alice password={SECRET} iterations=1",
         f"SCRAM SET alice {SECRET}",
+        f"TOPIC SHOW {SECRET}",  # Its refusal repeats the word.
         f"CONFIG SET broker/99 ssl.key.password={SECRET}",
         f"CONFIG SET topic/none retention.ms={SECRET}",
         f'AUTH alice password="{SECRET}',

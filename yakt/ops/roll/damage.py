@@ -25,6 +25,7 @@ from yakt.metadata.records import NO_LEADER
 from yakt.ops.brokers.description import Description
 from yakt.ops.brokers.model import LIST_KEYS, RATE_KEYS, PartitionName, some_partitions
 from yakt.queries.in_words import brokers
+from yakt.quoting import shell_option
 
 _UNTHROTTLED = str(2**63 - 1)
 
@@ -181,5 +182,5 @@ def advice_for_disks(names: Sequence[PartitionName]) -> str:
     topics = list(dict.fromkeys(topic for topic, _ in names))[:10]
     return (
         "Check its log.dirs and its disks, and restart it by hand; or accept the loss by adding "
-        f"--except {','.join(topics)}"
+        f"{shell_option('--except', ','.join(topics))}"
     )

@@ -22,7 +22,7 @@ from yakt.ops.roll.damage import Replication
 from yakt.queries import what_if
 from yakt.queries.in_words import numbers
 from yakt.queries.quorum_outlook import Fate, Outlook
-from yakt.quoting import shell_word
+from yakt.quoting import shell_option
 
 Role: TypeAlias = Literal["broker", "controller", "combined"]
 Only: TypeAlias = Literal["all", "brokers", "controllers"] | frozenset[int]
@@ -142,10 +142,10 @@ class Check:
                 if healthy._outages[one].effects:
                     harms = healthy._harms(one)
                     topics = list(dict.fromkeys(harm.topic for harm in harms))[:10]
-                    excepted = shell_word(",".join([*self._rules.except_topics, *topics]))
+                    excepted = shell_option("--except", ",".join([*self._rules.except_topics, *topics]))
                     raise RollRefusedError(
                         f"{self._in_words(one, harms)}, even with all replicas in sync: add replicas, or accept this "
-                        f"with --except {excepted} or, for all such topics, "
+                        f"with {excepted} or, for all such topics, "
                         "with --except-unavoidable"
                     )
 

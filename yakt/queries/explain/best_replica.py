@@ -16,6 +16,7 @@ from yakt.queries.explain.advice import Finding, election_tool
 from yakt.queries.explain.replicas import is_available, troubles
 from yakt.queries.in_words import brokers
 from yakt.queries.replica_logs import ReplicaLog, ReplicaLogs, best_replica, lost_offsets
+from yakt.quoting import shell_name
 
 _YEAR_10000_MS = 253_402_300_800_000
 
@@ -51,11 +52,12 @@ def compare_replicas(
             "timestamps have gone backwards, the choice can be wrong."
         )
     if best is not None:
-        yield Finding(f"With YAKt's controllers: yakt partition leader {row.name} --to {best} --unclean")
+        yield Finding(f"With YAKt's controllers: yakt partition leader {shell_name(row.name)} --to {best} --unclean")
         yield from _with_kafka(state, row, best)
     elif logs:
         yield Finding(
-            f"If the data of {brokers(unknown)} is gone for good, accept that with `yakt partition leader {row.name} "
+            f"If the data of {brokers(unknown)} is gone for good, accept that with "
+            f"`yakt partition leader {shell_name(row.name)} "
             "--to ID --unclean`, or with an unclean election by Kafka's controllers."
         )
     for member in row.replicas:

@@ -24,7 +24,7 @@ from yakt.queries.explain.replicas import (
 )
 from yakt.queries.in_words import brokers
 from yakt.queries.isr_history import Departure
-from yakt.quoting import shell_word
+from yakt.quoting import shell_name, shell_word
 
 
 def unclean_candidates(state: MetadataImage, row: PartitionRow) -> list[int]:
@@ -152,7 +152,7 @@ def _asking_replicas(state: MetadataImage, context: ExplainContext, row: Partiti
         address = shell_word(f"{host}:{point.port}")
     yield Finding(
         "Before any election, ask the replicas what they have. This command names the best one, and says how to elect "
-        f"it: yakt explain {row.name} --bootstrap-server {address}"
+        f"it: yakt explain {shell_name(row.name)} --bootstrap-server {address}"
     )
 
 
