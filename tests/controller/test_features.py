@@ -13,6 +13,7 @@ from yakt.batch import KRaftVersion
 from yakt.controller.decision import QuorumRecords
 from yakt.errors import RefusedError
 from yakt.ids import Instant
+from yakt.kafka.error_messages import kafka_message
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.features import ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, SUPPORTED, Levels
@@ -60,7 +61,7 @@ def test_kafkas_answers(monkeypatch: pytest.MonkeyPatch) -> None:
         for case in some:
             changes = tuple(c.FeatureChange(*asked, case["downgrade"]) for asked in case["asked"].items())
             result = cluster.submit(c.SetFeatures(changes), check=True).result
-            answered = (result.kafka, result.message) if isinstance(result, RefusedError) else (0, None)
+            answered = (result.kafka, kafka_message(result)) if isinstance(result, RefusedError) else (0, None)
             assert answered == (case["error"], case["message"]), case
 
 
@@ -145,7 +146,10 @@ def test_a_node_that_was_removed_prevents_nothing(cluster: Cluster) -> None:
 
 def test_every_broker_must_be_able_to(cluster: Cluster) -> None:
     kafka_broker(cluster, 11, {METADATA_VERSION: (7, 21), KRAFT_VERSION: (0, 1)})
-    assert why_not(cluster, change("group.version", 1)).endswith("Broker 11 does not support this feature.")
+    assert why_not(cluster, change("group.version", 1)).endswith(
+        "Broker 11 does not support this feature. (that broker is fenced: if it is gone for good, move its replicas "
+        "away, and run BROKER UNREGISTER 11)"
+    )
     cluster.do(change(METADATA_VERSION, 19, "safe"))
     kafka_broker(cluster, 12, {METADATA_VERSION: (7, 20), "group.version": (0, 1)})
     assert why_not(cluster, change(METADATA_VERSION, 21)).endswith("Broker 12 only supports versions 7-20")

@@ -20,6 +20,7 @@ from yakt.metadata.features import (
     supported_levels,
 )
 from yakt.metadata.records import FeatureLevelRecord, Record
+from yakt.metadata.rows import BrokerRow
 
 
 def set_levels(state: State, command: SetFeatures, context: DecisionContext) -> Decision:
@@ -77,6 +78,9 @@ def _check(
         why = "A feature version cannot be less than 0."
     elif unsupported := _why_unsupported(state, name, change.level, context):
         why = unsupported
+        broker = _unsupporting_broker(state, name, change.level, context)
+        if broker is not None and broker.fenced and change.level in SUPPORTED.get(name, OFF):
+            raise errors.level_blocked_by_fenced_broker(name, change.level, why, broker.id)
     elif change.level < level and not change.downgrade:
         why = (
             "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe "
@@ -113,12 +117,8 @@ def _why_unsupported(state: State, name: str, level: int, context: DecisionConte
     own_levels = SUPPORTED.get(name, OFF)
     if level not in own_levels:
         return _unsupported_by(f"Local controller {settings.node_id}", own_levels)
-    for broker in state.brokers.rows():
-        if is_directory_of_broker(settings.cluster_id, broker.id, broker.directories):
-            continue  # a broker registered with BROKER REGISTER has no process that reads records
-        levels = supported_levels(broker.features, name)
-        if level not in levels:
-            return _unsupported_by(f"Broker {broker.id}", levels)
+    if (broker := _unsupporting_broker(state, name, level, context)) is not None:
+        return _unsupported_by(f"Broker {broker.id}", supported_levels(broker.features, name))
     voters = settings.controller_ids if state.voters is None else {voter.id for voter in state.voters.voters}
     for row in state.controllers.rows():
         controller_id = row.record.controller_id
@@ -130,6 +130,15 @@ def _why_unsupported(state: State, name: str, level: int, context: DecisionConte
     for voter_id in sorted(voters):
         if voter_id != settings.node_id and state.controllers.get(voter_id) is None:
             return f"controller {voter_id} has not registered, and may not support this feature"
+    return None
+
+
+def _unsupporting_broker(state: State, name: str, level: int, context: DecisionContext) -> BrokerRow | None:
+    for broker in state.brokers.rows():
+        if is_directory_of_broker(context.settings.cluster_id, broker.id, broker.directories):
+            continue  # a broker registered with BROKER REGISTER has no process that reads records
+        if level not in supported_levels(broker.features, name):
+            return broker
     return None
 
 

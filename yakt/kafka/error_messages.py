@@ -5,6 +5,7 @@ for.
 from collections.abc import Mapping
 
 from yakt.errors import RefusedError
+from yakt.metadata.errors import FENCED_BROKER_ADVICE
 from yakt.metadata.limits import is_too_long
 
 _MESSAGES = {
@@ -44,6 +45,8 @@ def kafka_message(refused: RefusedError, messages: Mapping[str, str] = NO_MESSAG
         return f"Unable to replicate the partition {asked} time(s): {why}"
     if refused.code == "NOT_LEADER" and details.get("leader") is None:
         return "No controller appears to be active."
+    if refused.code == "INVALID_UPDATE_VERSION" and FENCED_BROKER_ADVICE in refused.message:
+        return refused.message.partition(FENCED_BROKER_ADVICE)[0]
     template = messages.get(refused.code) or _MESSAGES.get(refused.code)
     message = refused.message if template is None else template.format_map(details)
     if not is_too_long(message):
