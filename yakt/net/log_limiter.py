@@ -10,7 +10,10 @@ QUIET_S = 10.0
 REASONS_MAX = 8
 """The maximum number of distinct reasons logged per address in that time. A peer can influence the text of a reason."""
 ADDRESSES_MAX = 256
-KAFKA_CLIENT_AT_WRONG_PORT = "a Kafka client connected to this port; the port for Kafka is in the table [kafka]"
+KAFKA_CLIENT_AT_WRONG_PORT = (
+    "a Kafka client connected to this port; the port for Kafka is in the table [kafka], and a broker needs that one in "
+    "controller.quorum.voters or controller.quorum.bootstrap.servers"
+)
 
 
 class LogLimiter:

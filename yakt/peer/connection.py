@@ -13,6 +13,7 @@ import trio
 
 from yakt.errors import CodecError, RemoteProtocolError
 from yakt.ids import NodeId
+from yakt.net.log_limiter import KAFKA_CLIENT_AT_WRONG_PORT
 from yakt.peer import codec
 from yakt.peer.direct import direct_write, receiver
 from yakt.peer.messages import Identity, PeerMessage, PeerRequest, PeerResponse, PingRequest, PingResponse, Welcome
@@ -28,6 +29,8 @@ PROBE_CORRELATION = 1
 """The correlation id of the Ping that `probe` sends. A Ping after a silence has the id 0."""
 MEASURING_CORRELATIONS = range(2, 100)
 """The Pings that measure the round trip take these ids in turn, so that a late answer is not taken for a quick one."""
+_API_VERSIONS_KEY = (18).to_bytes(2)
+"""The start of the first request of a Kafka client."""
 
 
 @attrs.frozen(kw_only=True)
@@ -273,7 +276,10 @@ class NoHelloError(RemoteProtocolError):
 async def receive_hello(stream: trio.abc.Stream) -> Identity:
     """Read the hello of a node that dialled. Raises RemoteProtocolError for anything else, and Trio's errors for a
     lost stream."""
-    return _decode(codec.decode_hello, await _receive_first_frame(stream))
+    frame = await _receive_first_frame(stream)
+    if frame.startswith(_API_VERSIONS_KEY):
+        raise RemoteProtocolError(KAFKA_CLIENT_AT_WRONG_PORT)
+    return _decode(codec.decode_hello, frame)
 
 
 async def receive_welcome(stream: trio.abc.Stream) -> Welcome:
