@@ -48,6 +48,10 @@ class ReasonCode(StrEnum):
     BROKER_UNREACHABLE = auto()
     BROKER_DROPPED = auto()
     BROKER_LINK_SLOW = auto()
+    # Brokers that do not join, or do not stay
+    BROKER_NOT_JOINING = auto()
+    BROKER_REFUSED = auto()
+    BROKER_HEARTBEATS_RARE = auto()
     # Disks
     DISK_HANGS = auto()
     DISK_FULL = auto()

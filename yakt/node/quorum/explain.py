@@ -11,20 +11,24 @@ import attrs
 from yakt.ids import NodeId
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
+from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.reasons import WAITS_FOR_REPAIR, Reason, ReasonCode
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.certificates import CertificateTrouble
+from yakt.node.observers.foreign_brokers import describe_foreign
 from yakt.node.quorum import bootstrap_reasons, conflicts
 from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
+from yakt.node.replica.broker_contacts import EXPIRIES_MIN
 from yakt.node.replica.driver import Driver
 from yakt.node.snapshots import OwnStore
 from yakt.past.log_rows import describe_offset
-from yakt.queries import explain
+from yakt.queries import explain, joining
 from yakt.queries.degraded import BROKERS_MAX, stuck_reasons
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.queries.isr_history import IsrHistory
+from yakt.queries.joining import SilentBroker
 from yakt.queries.shared_addresses import SharedAddress, shared_addresses
 from yakt.queries.voter_ids import brokers_with_voter_ids, voter_id_reason
 from yakt.raft.distances import LONG_LINK_S
@@ -86,6 +90,8 @@ class Explainer:
             voters=driver.core.voter_ids,
             isr_history=isr_history,
             refused=driver.refused_brokers.last if past is None else {},
+            silent=self._silent_brokers() if past is None else {},
+            is_fenced_repeatedly=lambda broker_id: past is None and self._is_fenced_repeatedly(broker_id),
             with_voter_ids=self._brokers_with_voter_ids() if past is None else (),
             shared_addresses=self._shared_addresses() if past is None else (),
         )
@@ -133,6 +139,54 @@ class Explainer:
     def _shared_addresses(self) -> list[SharedAddress]:
         active = self.driver.loader.active
         return [] if active is None else shared_addresses(active.image, active.sessions, self.settings.cluster_id)
+
+    def joining_troubles(self) -> list[Reason]:
+        """Return the reasons about brokers that do not join, or do not stay. Only the active controller has any."""
+        driver = self.driver
+        if driver.loader.active is None:
+            return []
+        rare = driver.broker_contacts.with_rare_heartbeats(self._broker_epoch)
+        return [
+            *joining.silent_reasons(driver.loader.image, self.settings, driver.core.voter_ids, self._silent_brokers()),
+            *joining.rare_heartbeat_reasons(self.settings, rare),
+        ]
+
+    def refusals(self) -> list[Reason]:
+        """Return the reasons about the brokers that this node has refused. Another lineage has a reason of its own."""
+        driver = self.driver
+        refused = {
+            broker_id: last
+            for broker_id, last in driver.refused_brokers.last.items()
+            if last.refusal.code != "INVALID_REGISTRATION"
+            or describe_foreign([broker_id]).text not in last.refusal.message
+        }
+        return list(joining.refusal_reasons(driver.loader.image, self.settings, refused, driver.environment.now()))
+
+    def _silent_brokers(self) -> dict[int, SilentBroker]:
+        """Leave out Kafka's controllers, which fetch in the same way, and brokers that still have their session."""
+        driver = self.driver
+        image = driver.loader.image
+        if driver.loader.active is None:
+            return {}
+
+        def last_fetches() -> dict[int, float]:
+            return {one.id: one.last_fetch for one in self.statistics().observers if one.last_fetch is not None}
+
+        return {
+            broker_id: broker
+            for broker_id, broker in driver.broker_contacts.silent(driver.core.epoch, last_fetches).items()
+            if broker_id not in driver.core.voter_ids and image.controllers.get(broker_id) is None
+            if (row := image.brokers.get(broker_id)) is None or row.fenced
+        }
+
+    def _is_fenced_repeatedly(self, broker_id: int) -> bool:
+        count = self.driver.broker_contacts.expiry_count(broker_id, self._broker_epoch(broker_id))
+        return self.driver.loader.active is not None and count >= EXPIRIES_MIN
+
+    def _broker_epoch(self, broker_id: int) -> int | None:
+        """None for a broker that was registered by hand, which has no file to correct."""
+        row = self.driver.loader.image.brokers.get(broker_id)
+        return row.epoch if row is not None and is_kafka_broker(row, self.settings.cluster_id) else None
 
     def repairing_voters(self) -> Iterator[Reason]:
         """Yield a reason for each voter that looks stopped, but is running and waits for the repair of its log."""

@@ -3,9 +3,10 @@ that needs an operator."""
 
 import trio
 
-from yakt.ids import Epoch, NodeId
+from yakt.ids import Epoch, Instant, NodeId
 from yakt.logger import logger
 from yakt.metadata.reasons import Reason
+from yakt.net.log_limiter import LogLimiter
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.driver import Driver
 from yakt.queries.degraded import degraded_reasons
@@ -28,6 +29,7 @@ class LeaderLog:
         self._is_observer_logged = False
         self._stepped_down_in: Epoch | None = None
         self._troubles: list[Reason] = []
+        self._log_limiter = LogLimiter()
 
     async def run(self) -> None:
         """Check for changes once a second, until cancelled."""
@@ -47,6 +49,15 @@ class LeaderLog:
         for trouble in troubles:
             if trouble not in self._troubles:
                 _warn(trouble)
+
+        # Any client can change these reasons by claiming another id, so they are logged at a limited rate.
+        for trouble in self._explainer.joining_troubles():
+            if trouble in self._troubles:
+                troubles.append(trouble)
+            elif self._log_limiter.admit(trouble.code, Instant(now)) is not None:
+                troubles.append(trouble)
+                _warn(trouble)
+
         if stepped_down_in != self._stepped_down_in:
             logger.warning("this node resigned, because a sync of its disk took too long", epoch=stepped_down_in)
         self._troubles, self._stepped_down_in = troubles, stepped_down_in

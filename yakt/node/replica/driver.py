@@ -27,6 +27,7 @@ from yakt.metadata.answers import Result
 from yakt.metadata.commands import HeartbeatBroker
 from yakt.metadata.records import RegisterControllerRecord
 from yakt.node.errors import changed_before_confirmed, no_leader, not_leader_any_more, partly_committed, timed_out
+from yakt.node.replica.broker_contacts import BrokerContacts
 from yakt.node.replica.deciding import Deciding
 from yakt.node.replica.decision_faults import DecisionFaults
 from yakt.node.replica.environment import Disk, Environment, Flush
@@ -108,6 +109,7 @@ class Driver:
         for `on_time`."""
         self.faults = DecisionFaults(environment.now)
         self.refused_brokers = RefusedBrokers(environment.now)
+        self.broker_contacts = BrokerContacts(environment.now)
         self.elections = 0
         """How many times this node saw a new leader."""
         self.failed_fetches = 0
@@ -622,6 +624,8 @@ class Driver:
             now_ms = self.environment.wall_ms()
             active = loader.activate(self.core.epoch, self.core.log_end_offset, self.environment.now(), now_ms)
             active.on_fault, active.on_refused_broker = self.faults.note, self.refused_brokers.note
+            active.on_expiry = self.broker_contacts.note_expiry
+            self.broker_contacts.note_activation()
             self._forget_former_voters()
             active.register_controllers(self._controllers.values(), self.environment.now(), now_ms)
             self.proposals.append_turn(active, now_ms)

@@ -6,13 +6,15 @@ from yakt.controller.replaced_disks import awaited_replicas, emptied_replicas
 from yakt.image.demotion import is_demoted, signs_of
 from yakt.image.image import MetadataImage
 from yakt.metadata import errors
+from yakt.metadata.acls import host_of
+from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.demotion import DEMOTED
 from yakt.metadata.printable import printable
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, BrokerRow
 from yakt.queries.explain import degraded
 from yakt.queries.explain.advice import Advice, Finding, Lookup, duration
-from yakt.queries.explain.context import ExplainContext, RefusedBroker
+from yakt.queries.explain.context import ExplainContext
 from yakt.queries.explain.names import first_names, partition_names
 from yakt.queries.explain.offline import before_starting
 from yakt.queries.explain.reassigning import balancing, draining
@@ -25,33 +27,31 @@ from yakt.queries.explain.replicas import (
     unfencing,
 )
 from yakt.queries.in_words import numbers
+from yakt.queries.joining import (
+    REMEDIES,
+    SILENT_S,
+    RefusedBroker,
+    heartbeat_advice,
+    is_still_refused,
+    is_too_old,
+    remedy,
+    why_silent,
+)
 from yakt.queries.voter_ids import voter_id_reason
 
 BROKERS_MAX = 50
 """The maximum number of other brokers that are named."""
-_REMEDIES = {
-    "UNSUPPORTED_VERSION": "Run a release of Kafka on it that supports the cluster's feature levels.",
-    "DUPLICATE_BROKER": (
-        "If the broker was restarted after a crash, it registers by itself once the old session has ended. "
-        "Otherwise two processes have the same node.id: give one of them a different id."
-    ),
-    "INCONSISTENT_CLUSTER_ID": "Its directories were formatted for another cluster, or it was given the addresses of "
-    "the wrong controllers. Compare cluster.id in its meta.properties with STATUS.",
-    "INVALID_REGISTRATION": "Check its log.dirs. A directory that was copied from another broker must be moved "
-    "away, and replaced by an empty, formatted one. Keep it until the other broker runs with its own copy.",
-    "CLUSTER_AUTHORIZATION_FAILED": "Allow its principal CLUSTER_ACTION on the cluster, or make it a super user.",
-}
-"""What to do about a refused registration, by the code of the refusal."""
 
 
 def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int) -> list[Advice]:
     """Explain the state of a broker. Raises RefusedError if it has never registered, or tried to."""
     row, closed, refused = state.brokers.get(broker_id), state.closed.get(broker_id), context.refused.get(broker_id)
-    if refused is not None and (known := row or closed) is not None:
-        # A registration that has succeeded since makes the refusal irrelevant.
-        refused = None if (known.offset if row is None else row.registered_offset) >= refused.end_offset else refused
-    refusal = [] if refused is None else list(_refusal(context, refused))
-    obstacles = [*refusal, *degraded.slow_link(context, broker_id)]
+    if refused is not None and is_still_refused(state, broker_id, refused):
+        obstacles = list(_refusal(state, context, refused))
+    else:
+        obstacles = list(_silence(state, context, broker_id))
+    obstacles += degraded.slow_link(context, broker_id)
+    obstacles += _repeated_fencing(context, broker_id)
     shared_id = list(_shared_id(context, broker_id))
     if row is not None:
         # A shared id does not keep a registered broker fenced, so it is not among the obstacles.
@@ -80,14 +80,39 @@ def _shared_id(context: ExplainContext, broker_id: int) -> Iterator[Advice]:
         yield Finding(f"{text[0].upper()}{text[1:]}.")
 
 
-def _refusal(context: ExplainContext, refused: RefusedBroker) -> Iterator[Advice]:
+def _silence(state: MetadataImage, context: ExplainContext, broker_id: int) -> Iterator[Advice]:
+    broker = context.silent.get(broker_id)
+    if broker is None:
+        return
+    is_certain = broker.followed_s >= SILENT_S or is_too_old(state, broker.release)
+    if not is_certain and state.brokers.get(broker_id) is not None:
+        return  # It may have fetched once from a new leader, and have ended since.
+    cause = why_silent(state, context.settings, context.voters, broker.release)
+    yield Finding(
+        f"It has fetched the metadata log (from {host_of(broker.address)}), but has sent no registration or heartbeat."
+    )
+    if is_certain:
+        yield Finding(f"{cause[0].upper()}{cause[1:]}.")
+    else:
+        yield Finding("It may still be starting. If it does not join, ask again in half a minute.")
+
+
+def _repeated_fencing(context: ExplainContext, broker_id: int) -> Iterator[Advice]:
+    if context.is_fenced_repeatedly(broker_id):
+        yield Finding(
+            "It has been fenced again and again without a restart. Unless its process or its network pauses, its "
+            f"heartbeats are too far apart: {heartbeat_advice(context.settings)}."
+        )
+
+
+def _refusal(state: MetadataImage, context: ExplainContext, refused: RefusedBroker) -> Iterator[Advice]:
     refusal, origin = refused.refusal, f" from {refused.address}" if refused.address else ""
     yield Finding(
         f"Its last attempt to join, {duration(context.now - refused.at)} ago{origin}, was refused with {refusal.code}: "
         f"{printable(refusal.message).removesuffix('.')}."
     )
-    if refusal.code in _REMEDIES:
-        yield Finding(_REMEDIES[refusal.code])
+    if refusal.code in REMEDIES:
+        yield Finding(remedy(state, refusal.code))
     if refusal.code == "UNSUPPORTED_VERSION":
         yield Lookup("FEATURE LIST")
 
@@ -152,6 +177,11 @@ def _moving_replicas(state: MetadataImage, context: ExplainContext, row: BrokerR
         # With fewer partitions than brokers, some brokers may stay empty however the replicas are spread.
         if row.active and not row.is_cordoned and table.counts.existing >= len(state.brokers):
             yield from balancing(context, "Replicas do not move to a new broker by themselves. To give it its share")
+        elif row.fenced and is_kafka_broker(row, context.settings.cluster_id):
+            yield Finding(
+                f"If it is gone for good, run BROKER UNREGISTER {row.id}. Until then, it can get new replicas, and its "
+                "release limits the feature levels."
+            )
     elif row.fenced:
         yield from _gone_for_good(state, context, row.id)
     elif row.is_cordoned:

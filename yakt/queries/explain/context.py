@@ -7,7 +7,6 @@ import msgspec
 
 from yakt.controller.crashes import CrashDetector
 from yakt.controller.downloads import Response
-from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.metadata.directories import is_directory_of_broker
@@ -15,6 +14,7 @@ from yakt.metadata.permissions import DESCRIBE_CLUSTER, on_cluster, on_topic
 from yakt.metadata.rows import BrokerRow
 from yakt.metadata.settings import ControllerSettings
 from yakt.queries.isr_history import IsrHistory
+from yakt.queries.joining import RefusedBroker, SilentBroker
 from yakt.queries.replica_logs import ReplicaLogs
 from yakt.queries.shared_addresses import SharedAddress
 
@@ -47,15 +47,6 @@ class Sessions(Protocol):
         ...
 
 
-class RefusedBroker(msgspec.Struct, frozen=True):
-    """The last time that a broker was refused when it tried to join. `end_offset` is where the log ended then."""
-
-    refusal: RefusedError
-    address: str
-    at: Instant
-    end_offset: int
-
-
 class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """The context of a node of the quorum."""
 
@@ -82,6 +73,10 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     replica_logs: ReplicaLogs | None = None
     """What the replicas of that partition have reported. None except with `--bootstrap-server`."""
     refused: Mapping[int, RefusedBroker] = {}
+    silent: Mapping[int, SilentBroker] = {}
+    """The brokers that fetch, but send no registration or heartbeat. Only the leader knows them."""
+    is_fenced_repeatedly: Callable[[int], bool] = lambda _broker_id: False
+    """Whether several sessions of a broker's process have ended lately. Only the leader knows that."""
     stuck: Mapping[int, Response] = {}
     """The brokers that cannot fetch a batch in time. Only the leader knows them."""
     with_voter_ids: Sequence[int] = ()

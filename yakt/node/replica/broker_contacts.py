@@ -1,0 +1,117 @@
+"""What a leader has heard from Kafka's brokers, for the diagnoses of `yakt.queries.joining`. Nothing here decides
+anything. The next leader starts anew, and knows the same after the brokers' next requests."""
+
+from collections.abc import Callable, Mapping
+
+import attrs
+
+from yakt.ids import Epoch, Instant
+from yakt.logger import logger
+from yakt.net.log_limiter import LogLimiter
+from yakt.node.replica.refused_brokers import BROKERS_MAX, LOG_KEYS
+from yakt.queries.joining import REPORT_S, SILENT_S, Fetcher, SilentBroker
+
+EXPIRIES_MIN = 2
+"""So many ended sessions count as "again and again"."""
+
+
+@attrs.define
+class _Expiries:
+    """The ended sessions of one registration."""
+
+    broker_epoch: int
+    last_at: Instant
+    count: int = 0
+    count_after_one_heartbeat: int = 0
+    """How many of the last sessions in a row had only one heartbeat. Those of a slow or paused broker have more."""
+    heartbeats: int = 0
+    """The heartbeats since the last session has ended."""
+    address: str = ""
+
+
+class BrokerContacts:
+    """The fetches, heartbeats and ended sessions of brokers, as far as they can show a mistake."""
+
+    def __init__(self, now: Callable[[], Instant]) -> None:
+        self._now = now
+        self._activated_at = now()
+        self._silent: dict[int, tuple[Fetcher, Instant]] = {}
+        """The fetchers without a later registration or heartbeat, and when each was noted; the oldest first."""
+        self._expiries: dict[int, _Expiries] = {}
+        self._log_limiter = LogLimiter()
+
+    def note_activation(self) -> None:
+        """This node has become the active controller."""
+        self._activated_at = self._now()
+        self._expiries.clear()
+
+    def note_fetcher(self, broker_id: int, fetcher: Fetcher, *, is_fenced: bool) -> None:
+        """A broker has begun to fetch on a connection, or has caught up."""
+        self._silent.pop(broker_id, None)
+
+        # After its controlled shutdown, a broker fetches without heartbeats until it has closed its logs. If it has
+        # come from the previous leader in that state, it looks like one that cannot register.
+        if is_fenced and self._now() - self._activated_at < SILENT_S:
+            return
+        self._silent[broker_id] = fetcher, self._now()
+        if len(self._silent) > BROKERS_MAX:
+            del self._silent[next(iter(self._silent))]
+
+    def note_call(self, broker_id: int, address: str) -> None:
+        """A registration or a heartbeat has arrived, whatever its answer will be."""
+        self._silent.pop(broker_id, None)
+        if (expiries := self._expiries.get(broker_id)) is not None:
+            expiries.heartbeats += 1
+            expiries.address = address
+
+    def note_expiry(self, broker_id: int, broker_epoch: int, session_ms: int) -> None:
+        """The session of an unfenced broker has ended."""
+        now = self._now()
+        event = "fencing a broker, because its session has timed out"
+        if (suppressed := self._log_limiter.admit(str(broker_id % LOG_KEYS), now, broker_id)) is not None:
+            more = {"suppressed": suppressed} if suppressed else {}
+            logger.warning(event, broker=broker_id, session_ms=session_ms, **more)
+
+        expiries = self._recent_expiries(broker_id, broker_epoch) or _Expiries(broker_epoch, now)
+        expiries.count += 1
+        expiries.count_after_one_heartbeat = expiries.count_after_one_heartbeat + 1 if expiries.heartbeats == 1 else 0
+        expiries.heartbeats = 0
+        expiries.last_at = now
+        self._expiries.pop(broker_id, None)
+        self._expiries[broker_id] = expiries
+        if len(self._expiries) > BROKERS_MAX:
+            del self._expiries[next(iter(self._expiries))]
+
+    def _recent_expiries(self, broker_id: int, broker_epoch: int | None) -> _Expiries | None:
+        expiries = self._expiries.get(broker_id)
+        if expiries is None or expiries.broker_epoch != broker_epoch or self._now() - expiries.last_at > REPORT_S:
+            return None
+        return expiries
+
+    def silent(self, epoch: Epoch, last_fetches: Callable[[], Mapping[int, float]]) -> dict[int, SilentBroker]:
+        """The brokers that have only fetched in this epoch. `last_fetches` returns the time of each one's last."""
+        if not self._silent:
+            return {}
+        fetched_at = last_fetches()
+        found = {}
+        for broker_id, (fetcher, noted_at) in self._silent.items():
+            last_at = fetched_at.get(broker_id, noted_at)
+            if fetcher.epoch == epoch and self._now() - last_at < REPORT_S:
+                followed_s = last_at - noted_at if fetcher.is_caught_up else 0.0
+                found[broker_id] = SilentBroker(fetcher.address, fetcher.release, followed_s)
+        return found
+
+    def expiry_count(self, broker_id: int, broker_epoch: int | None) -> int:
+        """How many sessions of this registration have ended lately."""
+        expiries = self._recent_expiries(broker_id, broker_epoch)
+        return 0 if expiries is None else expiries.count
+
+    def with_rare_heartbeats(self, epoch_of: Callable[[int], int | None]) -> dict[int, str]:
+        """The addresses of the brokers that are fenced after each heartbeat. `epoch_of` returns a broker's epoch."""
+        return {
+            broker_id: expiries.address
+            for broker_id, expiries in self._expiries.items()
+            if expiries.count_after_one_heartbeat >= EXPIRIES_MIN
+            and expiries.heartbeats <= 1
+            and self._recent_expiries(broker_id, epoch_of(broker_id)) is not None
+        }

@@ -1,0 +1,204 @@
+"""Says why a broker does not join, or is fenced again and again, and which line of its file to correct. Pure.
+
+No request says what is in a broker's file. But a broker fetches the metadata log before it registers, and a fetch
+follows the leader's address from any node. A registration goes only to the address that the broker's own list of
+voters has for the leader's id, under the name of its controller listener. So a wrong list or name shows as a broker
+that fetches, and does nothing else.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TypeAlias
+
+import msgspec
+
+from yakt.errors import RefusedError
+from yakt.ids import Epoch, Instant
+from yakt.image.state import State
+from yakt.metadata.acls import host_of
+from yakt.metadata.features import kafka_release
+from yakt.metadata.printable import printable
+from yakt.metadata.reasons import Reason, ReasonCode
+from yakt.metadata.settings import ControllerSettings
+
+SILENT_S = 20.0
+"""A broker is reported when it has followed the log for this long without a registration or a heartbeat. A starting
+broker needs a few seconds between the two, and gives up after 60 s. After a failover, heartbeats can take 10 s."""
+REPORT_S = 300.0
+"""A broker is reported for this long after its last request, because it has often exited before somebody asks."""
+NAMED_MAX = 10
+_MESSAGE_MAX = 300
+
+REMEDIES = {
+    "UNSUPPORTED_VERSION": "Run a release of Kafka on it that supports the cluster's feature levels.",
+    "DUPLICATE_BROKER": (
+        "If the broker was restarted after a crash, it registers by itself once the old session has ended. "
+        "Otherwise two processes have the same node.id: give one of them a different id."
+    ),
+    "INCONSISTENT_CLUSTER_ID": "Its directories were formatted for another cluster, or it was given the addresses of "
+    "the wrong controllers. Compare cluster.id in its meta.properties with STATUS.",
+    "INVALID_REGISTRATION": "Check its log.dirs. A directory that was copied from another broker must be moved "
+    "away, and replaced by an empty, formatted one. Keep it until the other broker runs with its own copy.",
+    "CLUSTER_AUTHORIZATION_FAILED": "Allow its principal CLUSTER_ACTION on the cluster, or make it a super user. If "
+    "that is the wrong principal, correct ssl.keystore.location or sasl.jaas.config of its controller listener.",
+}
+"""What to do about a refused broker, by the code of the refusal."""
+
+Release: TypeAlias = tuple[int, int]
+
+
+class RefusedBroker(msgspec.Struct, frozen=True):
+    """The last time that a broker was refused when it tried to join. `end_offset` is where the log ended then."""
+
+    refusal: RefusedError
+    address: str
+    at: Instant
+    end_offset: int
+    lasted_s: float = 0.0
+    """For how long the broker has been refused again and again with this code."""
+
+
+class Fetcher(msgspec.Struct, frozen=True):
+    """A process of Kafka that fetches from this leader under a node id."""
+
+    address: str
+    release: Release | None
+    epoch: Epoch
+    is_caught_up: bool
+
+
+class SilentBroker(msgspec.Struct, frozen=True):
+    """A process of Kafka that has fetched from this leader, and has sent no registration or heartbeat since."""
+
+    address: str
+    release: Release | None
+    followed_s: float
+    """The time from when it had caught up with the log until its last fetch."""
+
+
+def parse_release(version: str) -> Release | None:
+    """The first two numbers of a version such as `3.9.1`."""
+    found = re.match(r"([0-9]{1,4})\.([0-9]{1,4})\b", version)
+    return None if found is None else (int(found[1]), int(found[2]))
+
+
+def is_too_old(state: State, release: Release | None) -> bool:
+    """Whether a broker of this release cannot read the log."""
+    needed = parse_release(kafka_release(state.metadata_version))
+    return release is not None and needed is not None and release < needed
+
+
+def why_silent(state: State, settings: ControllerSettings, voters: Sequence[int], release: Release | None) -> str:
+    """The likely causes with their remedies, the likeliest first."""
+    if release is not None and is_too_old(state, release):
+        return (
+            f"Kafka {release[0]}.{release[1]} is too old for metadata.version {state.metadata_version}: install Kafka "
+            f"{kafka_release(state.metadata_version)} or later"
+        )
+    if state.kraft_version:
+        return (
+            "its controller listener probably has another name than that of the nodes: set "
+            f"controller.listener.names={settings.listener_name} in its file, and use that name in "
+            "listener.security.protocol.map too"
+        )
+    return (
+        "its file probably has controller.quorum.bootstrap.servers, which this static quorum (kraft.version 0) does "
+        "not support, or its list of voters lacks one or has a wrong id: set "
+        f"controller.quorum.voters={voters_property(state, voters)} in its file"
+    )
+
+
+def voters_property(state: State, voters: Sequence[int]) -> str:
+    """The right value of `controller.quorum.voters`, with a placeholder for a voter that has not registered."""
+    entries = []
+    for voter in sorted(voters):
+        row = state.controllers.get(voter)
+        address = "HOST:PORT"
+        if row is not None and row.record.end_points:
+            point = row.record.end_points[0]
+            address = f"[{point.host}]:{point.port}" if ":" in point.host else f"{point.host}:{point.port}"
+        entries.append(f"{voter}@{printable(address)}")
+    return ",".join(entries)
+
+
+def silent_reasons(
+    state: State, settings: ControllerSettings, voters: Sequence[int], silent: Mapping[int, SilentBroker]
+) -> Iterator[Reason]:
+    """One reason for each cause. A broker that is too old exits at once, so it is reported without a delay."""
+    by_cause: dict[Release | None, dict[int, str]] = defaultdict(dict)
+    for broker_id, broker in silent.items():
+        if is_too_old(state, broker.release):
+            by_cause[broker.release][broker_id] = broker.address
+        elif broker.followed_s >= SILENT_S:
+            by_cause[None][broker_id] = broker.address
+
+    for release, addresses in list(by_cause.items())[:NAMED_MAX]:
+        yield Reason(
+            ReasonCode.BROKER_NOT_JOINING,
+            f"{_named(addresses)} fetched the metadata log, but sent no registration or heartbeat; "
+            f"{why_silent(state, settings, voters, release)}",
+        )
+
+
+def remedy(state: State, code: str) -> str:
+    """What to do about a refusal whose code is in REMEDIES."""
+    if code != "UNSUPPORTED_VERSION":
+        return REMEDIES[code]
+    level = state.metadata_version
+    return f"{REMEDIES[code]} The level {level} of metadata.version needs Kafka {kafka_release(level)} or later."
+
+
+def is_still_refused(state: State, broker_id: int, refused: RefusedBroker) -> bool:
+    """A registration that has succeeded since makes a refusal irrelevant."""
+    if (row := state.brokers.get(broker_id)) is not None:
+        return row.registered_offset < refused.end_offset
+    closed = state.closed.get(broker_id)
+    return closed is None or closed.offset < refused.end_offset
+
+
+def refusal_reasons(
+    state: State, settings: ControllerSettings, refusals: Mapping[int, RefusedBroker], now: Instant
+) -> Iterator[Reason]:
+    """One reason for each code with which brokers have been refused lately."""
+    # After a crash, the new process is refused until the session of the old one has ended.
+    duplicate_s = 2 * settings.broker_session_timeout_ms / 1000
+
+    by_code: dict[str, dict[int, RefusedBroker]] = defaultdict(dict)
+    for broker_id, refused in refusals.items():
+        code = refused.refusal.code
+        is_lasting = code in REMEDIES and (code != "DUPLICATE_BROKER" or refused.lasted_s > duplicate_s)
+        if is_lasting and now - refused.at < REPORT_S and is_still_refused(state, broker_id, refused):
+            by_code[code][broker_id] = refused
+
+    for code, brokers in by_code.items():
+        addresses = {broker_id: refused.address for broker_id, refused in brokers.items()}
+        message = printable(brokers[min(brokers)].refusal.message[:_MESSAGE_MAX]).removesuffix(".")
+        text = f"{_named(addresses)} been refused with {code}: {message}. {remedy(state, code).removesuffix('.')}"
+        yield Reason(ReasonCode.BROKER_REFUSED, text)
+
+
+def heartbeat_advice(settings: ControllerSettings) -> str:
+    """What to do about a broker whose heartbeats are further apart than a session lasts."""
+    session_ms = settings.broker_session_timeout_ms
+    return (
+        f"set broker.heartbeat.interval.ms={min(2000, session_ms // 4)} in its file, or raise the nodes' "
+        f"broker_session_timeout_ms, which is {session_ms}; broker.session.timeout.ms in a broker's file does not "
+        "change its session"
+    )
+
+
+def rare_heartbeat_reasons(settings: ControllerSettings, addresses: Mapping[int, str]) -> Iterator[Reason]:
+    """The reason about the brokers whose session has ended after each of their last heartbeats, if there are any."""
+    if addresses:
+        text = f"{_named(addresses)} been fenced again and again between two heartbeats: {heartbeat_advice(settings)}"
+        yield Reason(ReasonCode.BROKER_HEARTBEATS_RARE, text)
+
+
+def _named(addresses: Mapping[int, str]) -> str:
+    """The subject and the verb, such as `broker 11 (10.0.0.5) has`."""
+    names = [f"{broker_id} ({host_of(addresses[broker_id])})" for broker_id in sorted(addresses)[:NAMED_MAX]]
+    if len(addresses) == 1:
+        return f"broker {names[0]} has"
+    more = f" and {len(addresses) - NAMED_MAX} more" if len(addresses) > NAMED_MAX else ""
+    return f"brokers {', '.join(names)}{more} have"
