@@ -49,6 +49,7 @@ PARTS = {
         "advice broker_configs broker_risks broker_snapshots catching_up config_advice dev dropped_configs files "
         "broker_setup levels tools trimmed_log"
     ),
+    "mistakes": _real("mistakes"),
     "advice": _real("older_advice pasted_advice"),
     "states": _real("http_routes long_absence restarted_brokers stuck_start"),
     "loader": _real("loader"),

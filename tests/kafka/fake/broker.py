@@ -11,7 +11,7 @@ from typing import Any, Literal
 import attrs
 import trio
 
-from tests.kafka.fake.channels import LOST, Channel, Connection
+from tests.kafka.fake.channels import GREETING, LOST, Channel, Connection, Greeting
 from tests.kafka.fake.health import BrokenChannelError, BrokerHealth, ExitedError
 from tests.kafka.fake.raft_client import RaftClient
 from yakt.ids import Uuid
@@ -20,6 +20,7 @@ from yakt.kafka.apis import Api
 from yakt.kafka.messages import brokers as wire
 from yakt.kafka.messages import connections
 from yakt.kafka.messages import fetch as fetch_wire
+from yakt.metadata.features import SUPPORTED
 from yakt.net.address import Address
 
 REGISTRATION_S = 60.0
@@ -45,6 +46,9 @@ class FakeBroker:
     port: int = 9092
     """The port that it registers. It does not listen there."""
     tls: ssl.SSLContext | None = None
+    greeting: Greeting = GREETING
+    has_levels_of_4_1: bool = False
+    """Whether it says that it supports the feature levels of Kafka 4.1, and not only those of 3.9."""
     state: State = "STARTING"
     epoch: int = -1
     fetches: int = 0
@@ -62,9 +66,11 @@ class FakeBroker:
 
     def __attrs_post_init__(self) -> None:
         name, find = str(self.id), lambda: self.raft_client.controller
-        self.heartbeat_channel = Channel(name, find, min(30.0, self.session_s / 2), self.session_s / 2, self.tls)
-        self.forwarding_channel = Channel(name, find, 30.0, 60.0, self.tls)
-        self.alter_partition_channel = Channel(name, find, 30.0, float("inf"), self.tls)
+        self.heartbeat_channel = Channel(
+            name, find, min(30.0, self.session_s / 2), self.session_s / 2, self.tls, self.greeting
+        )
+        self.forwarding_channel = Channel(name, find, 30.0, 60.0, self.tls, self.greeting)
+        self.alter_partition_channel = Channel(name, find, 30.0, float("inf"), self.tls, self.greeting)
 
     @property
     def id(self) -> int:
@@ -132,7 +138,9 @@ class FakeBroker:
                         connection.close()
                         connection = None
                     with trio.fail_after(FETCH_S):
-                        connection = connection or await Connection.open(address, f"raft-client-{self.id}", self.tls)
+                        connection = connection or await Connection.open(
+                            address, f"raft-client-{self.id}", self.tls, self.greeting
+                        )
                         handled = await self._fetch_once(connection)
                 except LOST:
                     if connection is not None:
@@ -178,15 +186,13 @@ class FakeBroker:
         self._change()
 
     async def _register(self) -> None:
+        features = SUPPORTED if self.has_levels_of_4_1 else {"metadata.version": (7, 21), "kraft.version": (0, 1)}
         request = wire.BrokerRegistrationRequest(
             self.id,
             self.raft_client.cluster_id,
             self.incarnation,
             (wire.BrokerRegistrationListener("PLAINTEXT", "127.0.0.1", self.port),),
-            (
-                wire.BrokerRegistrationFeature("metadata.version", 7, 21),
-                wire.BrokerRegistrationFeature("kraft.version", 0, 1),
-            ),
+            tuple(wire.BrokerRegistrationFeature(name, *levels) for name, levels in features.items()),
             log_dirs=(self.raft_client.directory_id,),
             previous_broker_epoch=self.previous_epoch,
         )

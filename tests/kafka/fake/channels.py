@@ -12,6 +12,7 @@ from tests.kafka.fake.health import BrokenChannelError
 from yakt.errors import CodecError
 from yakt.kafka import apis, codec
 from yakt.kafka.apis import Api
+from yakt.kafka.client import SaslUser
 from yakt.kafka.messages import connections
 from yakt.net.address import Address
 from yakt.wire.frame import FrameDecoder, encode_frame
@@ -19,6 +20,17 @@ from yakt.wire.frame import FrameDecoder, encode_frame
 NOT_CONTROLLER = 41
 PAUSE_S = 0.05
 LOST = (OSError, EOFError, trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError)
+
+
+@attrs.frozen
+class Greeting:
+    """What a broker says about itself on each connection."""
+
+    release: str = "4.1.1"
+    user: SaslUser | None = None
+
+
+GREETING = Greeting()
 
 
 @attrs.define(eq=False)
@@ -34,19 +46,35 @@ class Connection:
     correlation: int = 0
 
     @classmethod
-    async def open(cls, address: Address, client_id: str, tls: ssl.SSLContext | None = None) -> "Connection":
-        """Connect and send ApiVersions. Raises the exceptions in LOST."""
+    async def open(
+        cls, address: Address, client_id: str, tls: ssl.SSLContext | None = None, greeting: Greeting = GREETING
+    ) -> "Connection":
+        """Connect, send ApiVersions, and log in. Raises the exceptions in LOST."""
         stream = await trio.open_tcp_stream(address.host, address.port)
         if tls is not None:
             stream = trio.SSLStream(stream, tls, server_hostname=address.host)
         one = cls(address, client_id, stream)
         try:
-            answer = await one.ask(apis.API_VERSIONS, 4, connections.ApiVersionsRequest("apache-kafka-java", "4.1.1"))
+            request = connections.ApiVersionsRequest("apache-kafka-java", greeting.release)
+            answer = await one.ask(apis.API_VERSIONS, 4, request)
+            if greeting.user is not None:
+                await one.log_in(greeting.user)
         except BaseException:
             one.close()
             raise
         one.offered = {api.api_key: (api.min_version, api.max_version) for api in answer.api_keys}
         return one
+
+    async def log_in(self, user: SaslUser) -> None:
+        async def exchange(message: bytes) -> bytes:
+            answer = await self.ask(apis.SASL_AUTHENTICATE, 2, connections.SaslAuthenticateRequest(message))
+            if answer.error_code:
+                raise EOFError
+            return answer.auth_bytes
+
+        if (await self.ask(apis.SASL_HANDSHAKE, 1, connections.SaslHandshakeRequest(user.mechanism))).error_code:
+            raise EOFError
+        await user.log_in(self.address, exchange)
 
     async def ask(self, api: Api, version: int, body: Any) -> Any:
         """Send a request and return its response. Raises BrokenChannelError and the exceptions in LOST."""
@@ -84,6 +112,7 @@ class Channel:
     timeout_s: float
     total_s: float
     tls: ssl.SSLContext | None = None
+    greeting: Greeting = GREETING
     retried: int = 0
     _connection: Connection | None = None
     _turn: trio.Lock = attrs.Factory(trio.Lock)
@@ -111,7 +140,7 @@ class Channel:
             self.close()
         with trio.fail_after(self.timeout_s):
             if self._connection is None:
-                self._connection = await Connection.open(address, self.client_id, self.tls)
+                self._connection = await Connection.open(address, self.client_id, self.tls, self.greeting)
             least, most = self._connection.offered[api.key]
             assert least <= version <= most, f"{api.name} {version} is not supported"
             try:

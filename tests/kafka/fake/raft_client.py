@@ -40,6 +40,7 @@ class RaftClient:
     loader: MetadataLoader
     static: Mapping[int, Address] = attrs.Factory(dict)
     bootstrap: tuple[Address, ...] = ()
+    listener: str = LISTENER
     version: int = 17
     epoch: int = 0
     leader_id: int | None = None
@@ -245,7 +246,7 @@ class RaftClient:
                     voter.id: Address(point.host, point.port)
                     for voter in record.voters
                     for point in voter.endpoints
-                    if point.name.upper() == LISTENER
+                    if point.name.upper() == self.listener
                 }
 
     def _advance(self, told: int) -> None:
