@@ -38,7 +38,7 @@ def why_not(cluster: Cluster, command: c.SetFeatures) -> str:
     with pytest.raises(RefusedError) as caught:
         cluster.do(command)
     assert (caught.value.code, caught.value.kafka) == ("INVALID_UPDATE_VERSION", 95)
-    return caught.value.message
+    return kafka_message(caught.value)
 
 
 def level(cluster: Cluster, name: str) -> int:
@@ -146,10 +146,7 @@ def test_a_node_that_was_removed_prevents_nothing(cluster: Cluster) -> None:
 
 def test_every_broker_must_be_able_to(cluster: Cluster) -> None:
     kafka_broker(cluster, 11, {METADATA_VERSION: (7, 21), KRAFT_VERSION: (0, 1)})
-    assert why_not(cluster, change("group.version", 1)).endswith(
-        "Broker 11 does not support this feature. (that broker is fenced: if it is gone for good, move its replicas "
-        "away, and run BROKER UNREGISTER 11)"
-    )
+    assert why_not(cluster, change("group.version", 1)).endswith("Broker 11 does not support this feature.")
     cluster.do(change(METADATA_VERSION, 19, "safe"))
     kafka_broker(cluster, 12, {METADATA_VERSION: (7, 20), "group.version": (0, 1)})
     assert why_not(cluster, change(METADATA_VERSION, 21)).endswith("Broker 12 only supports versions 7-20")
