@@ -17,6 +17,7 @@ from yakt.metadata import errors
 from yakt.metadata.records import ControllerEndpoint, RegisterControllerRecord
 from yakt.node.observers import fetches
 from yakt.node.quorum.leader_log import LeaderLog
+from yakt.node.replica.broker_contacts import CLOSING_S
 from yakt.node.replica.refused_brokers import BROKERS_MAX
 from yakt.queries.joining import REPORT_S, SILENT_S, Fetcher
 
@@ -110,7 +111,7 @@ def logged_by_leader(nodes):
 
 
 @pytest.mark.parametrize(
-    ("kraft_version", "setting"), [(0, "controller.quorum.voters=1@"), (1, "controller.listener.names=")]
+    ("kraft_version", "setting"), [(0, "controller.quorum.voters=1@"), (1, "controller.listener.names=CONTROLLER ")]
 )
 async def test_health_check_explain_and_the_log_name_the_setting_of_a_broker_that_only_fetches(kraft_version, setting):
     async with quorum_and_broker(kraft_version=kraft_version) as (nodes, broker):
@@ -135,6 +136,10 @@ async def test_a_broker_that_fetches_from_the_next_leader_but_sends_it_no_heartb
         await fail_over_beside_a_healthy_broker(nodes)
         await broker.follow(LONG_S)
         assert "controller.quorum.voters=" in await said(nodes, "HEALTH")
+
+        await ask(nodes, "QUORUM TRANSFER to=1")
+        await broker.follow(CLOSING_S + LONG_S)
+        assert "broker_not_joining" in await codes(nodes), "it was already fenced at this leader's first fetch"
         await broker.follow(1, heartbeat_s=2)
         assert "broker_not_joining" not in await codes(nodes)
 
@@ -147,6 +152,16 @@ async def test_a_broker_whose_heartbeats_follow_a_failover_late_is_not_reported(
         assert "broker_not_joining" not in await codes(nodes)
 
 
+async def test_a_starting_broker_that_was_paused_is_not_reported():
+    async with quorum_and_broker() as (nodes, broker):
+        node = nodes.servers[1].service.node
+        nodes.nursery.start_soon(LeaderLog(node.driver, node.explainer).run)
+        await broker.follow(1)
+        await trio.sleep(LONG_S)
+        await broker.follow(2)
+        assert await codes(nodes) == []
+
+
 @pytest.mark.parametrize("has_failover", [False, True])
 async def test_a_broker_that_takes_long_to_close_its_logs_is_not_reported(has_failover):
     async with quorum_and_broker() as (nodes, broker):
@@ -154,7 +169,7 @@ async def test_a_broker_that_takes_long_to_close_its_logs_is_not_reported(has_fa
         assert (await broker.heartbeat(shut_down=True)).should_shut_down
         if has_failover:
             await ask(nodes, "QUORUM TRANSFER to=3")
-        await broker.follow(2 * LONG_S)
+        await broker.follow(45 if has_failover else 120)
         assert await codes(nodes) == []
 
 
@@ -233,10 +248,12 @@ async def test_a_broker_that_pauses_again_and_again_is_no_finding_but_explain_sa
     async with quorum_and_broker() as (nodes, broker):
         await broker.join()
         for count in range(4):
-            assert ("again and again" in await said(nodes, "EXPLAIN broker/11")) == (count >= 2)
+            assert ("again and again" in await said(nodes, "EXPLAIN broker/11")) == (count >= 3)
             await trio.sleep(12)
             assert await codes(nodes) == []
             await broker.follow(3, heartbeat_s=2)
+        await trio.sleep(12)
+        assert "Start the broker" in await said(nodes, "EXPLAIN broker/11")
 
 
 async def test_a_broker_that_crashes_after_each_first_heartbeat_is_not_told_to_change_its_interval():

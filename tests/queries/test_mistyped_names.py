@@ -143,7 +143,8 @@ def test_the_advice_moves_a_quota_to_the_right_name_and_overwrites_none(odd, mea
 def test_legitimate_names_raise_no_alarm():
     users = [
         "CN=a,OU=b c,O=Acme\\, Inc.,C=US", "CN=*.example.com", "CN=a\\ ", "Doe, John", "CORP\\pat", "HOST$@CORP.COM",
-        "kafka/b1@CORP.COM", "O'Brien", "山田", "YWJj==", "spiffe://a/b", "1.2.840.113549.1.9.1=#1603614062,CN=a",
+        "kafka/b1@CORP.COM", "O'Brien", "cn=alice,o=acme",
+        "山田", "YWJj==", "spiffe://a/b", "1.2.840.113549.1.9.1=#1603614062,CN=a",
     ]  # fmt: skip
     lines = [deny(principal=f"User:{user}") for user in users] + [quota(f"user={json.dumps(user)}") for user in users]
     lines += [deny(resource) for resource in ("topic/*", "group/my group, EU", "user/User:CN=a,O=b", "group/$Default")]

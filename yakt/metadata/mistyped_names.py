@@ -59,7 +59,9 @@ def quota_mistakes(entity: Sequence[tuple[str, str | None]]) -> Iterator[Mistake
         meant = _without_type(name) if kind == "user" else _trimmed(name)
         if meant.endswith("*"):
             yield Mistake(kind, name, f"is no pattern: give each name its own quota, or set the default with {kind}=")
-        elif mistake := _of_name(kind, name, _as_java_writes(meant) if kind == "user" else meant):
+        elif mistake := _of_name(
+            kind, name, _unless_lower_case(_as_java_writes(meant), meant) if kind == "user" else meant
+        ):
             yield mistake
 
 
@@ -101,6 +103,12 @@ def _as_java_writes(name: str) -> str:
     return re.sub(r"(?:^|(?<=,))(?:cn|ou?|l|st|c|dc|uid)(?==)", lambda found: found[0].upper(), name)
 
 
+def _unless_lower_case(meant: str, given: str) -> str:
+    """A broker's mapping rule that ends in /L makes a whole distinguished name lower case, so that is no mistake."""
+    name = meant.removeprefix("User:")
+    return given if given == meant.removesuffix(name) + name.lower() else meant
+
+
 def _of_name(part: str, given: str, meant: str) -> Mistake | None:
     if variable := _VARIABLE.search(given):
         return Mistake(part, given, f"is used as it is written: replace {_shown(variable[0])} by its value")
@@ -121,7 +129,7 @@ def _of_principal(part: str, principal: str) -> Mistake | None:
     if len(listed := _BETWEEN_PRINCIPALS.split(_trimmed(principal))) > 1:
         return _of_list(part, principal, [meant_principal(one) for one in listed])
 
-    meant = meant_principal(principal)
+    meant = _unless_lower_case(meant_principal(principal), principal)
     name = meant.partition(":")[2]
     if not name:
         return Mistake(part, principal, "has no name after its type: write one, as in User:alice")

@@ -37,11 +37,12 @@ REMEDIES = {
         "Otherwise two processes have the same node.id: give one of them a different id."
     ),
     "INCONSISTENT_CLUSTER_ID": "Its directories were formatted for another cluster, or it was given the addresses of "
-    "the wrong controllers. Compare cluster.id in its meta.properties with STATUS.",
+    "the wrong controllers. Compare cluster.id in its meta.properties with the id in the nodes' table [cluster].",
     "INVALID_REGISTRATION": "Check its log.dirs. A directory that was copied from another broker must be moved "
     "away, and replaced by an empty, formatted one. Keep it until the other broker runs with its own copy.",
-    "CLUSTER_AUTHORIZATION_FAILED": "Allow its principal CLUSTER_ACTION on the cluster, or make it a super user. If "
-    "that is the wrong principal, correct ssl.keystore.location or sasl.jaas.config of its controller listener.",
+    "CLUSTER_AUTHORIZATION_FAILED": "If it has no principal, or another than your brokers should have, correct "
+    "ssl.keystore.location or sasl.jaas.config of its controller listener. If the principal is right, allow it "
+    "CLUSTER_ACTION on the cluster, or make it a super user.",
 }
 """What to do about a refused broker, by the code of the refusal."""
 
@@ -89,17 +90,19 @@ def is_too_old(state: State, release: Release | None) -> bool:
     return release is not None and needed is not None and release < needed
 
 
-def why_silent(state: State, settings: ControllerSettings, voters: Sequence[int], release: Release | None) -> str:
+def why_silent(state: State, voters: Sequence[int], release: Release | None) -> str:
     """The likely causes with their remedies, the likeliest first."""
     if release is not None and is_too_old(state, release):
         return (
             f"Kafka {release[0]}.{release[1]} is too old for metadata.version {state.metadata_version}: install Kafka "
             f"{kafka_release(state.metadata_version)} or later"
         )
-    if state.kraft_version:
+    if state.kraft_version and state.voters is not None:
+        # A broker looks up the leader's address in the voters' record, by the name of its own listener.
+        names = (point.name for voter in state.voters.voters for point in voter.endpoints)
         return (
             "its controller listener probably has another name than that of the nodes: set "
-            f"controller.listener.names={settings.listener_name} in its file, and use that name in "
+            f"controller.listener.names={printable(next(names, 'NAME'))} in its file, and use that name in "
             "listener.security.protocol.map too"
         )
     return (
@@ -122,9 +125,7 @@ def voters_property(state: State, voters: Sequence[int]) -> str:
     return ",".join(entries)
 
 
-def silent_reasons(
-    state: State, settings: ControllerSettings, voters: Sequence[int], silent: Mapping[int, SilentBroker]
-) -> Iterator[Reason]:
+def silent_reasons(state: State, voters: Sequence[int], silent: Mapping[int, SilentBroker]) -> Iterator[Reason]:
     """One reason for each cause. A broker that is too old exits at once, so it is reported without a delay."""
     by_cause: dict[Release | None, dict[int, str]] = defaultdict(dict)
     for broker_id, broker in silent.items():
@@ -137,7 +138,7 @@ def silent_reasons(
         yield Reason(
             ReasonCode.BROKER_NOT_JOINING,
             f"{_named(addresses)} fetched the metadata log, but sent no registration or heartbeat; "
-            f"{why_silent(state, settings, voters, release)}",
+            f"{why_silent(state, voters, release)}",
         )
 
 

@@ -194,7 +194,7 @@ class Site:
 
         # The remedy has the new line where a node can know it. Otherwise the user finds the right value.
         printed = re.search(rf"{re.escape(setting)}=([^\s\"]*[^\s\",.])", diagnosis)
-        if printed and mistake.source != table.BROKERS_LOG:
+        if f"{setting}=" in diagnosis and mistake.source != table.BROKERS_LOG:
             repaired = wrong | {setting: printed[1]}
         else:
             repaired = correct

@@ -147,7 +147,7 @@ class Explainer:
             return []
         rare = driver.broker_contacts.with_rare_heartbeats(self._broker_epoch)
         return [
-            *joining.silent_reasons(driver.loader.image, self.settings, driver.core.voter_ids, self._silent_brokers()),
+            *joining.silent_reasons(driver.loader.image, driver.core.voter_ids, self._silent_brokers()),
             *joining.rare_heartbeat_reasons(self.settings, rare),
         ]
 

@@ -11,8 +11,23 @@ from yakt.net.log_limiter import LogLimiter
 from yakt.node.replica.refused_brokers import BROKERS_MAX, LOG_KEYS
 from yakt.queries.joining import REPORT_S, SILENT_S, Fetcher, SilentBroker
 
-EXPIRIES_MIN = 2
+EXPIRIES_MIN = 3
 """So many ended sessions count as "again and again"."""
+RARE_EXPIRIES_MIN = 2
+"""Fewer are enough if each of those sessions had only one heartbeat."""
+CLOSING_S = 30.0
+"""After its controlled shutdown, a broker fetches without heartbeats until it has closed its logs. If it connects anew
+in that state, it looks like one that cannot register. So a broker that is already fenced gets this much more time."""
+PAUSE_S = 5.0
+"""A broker that has caught up fetches twice a second. After a longer gap, its silence counts anew."""
+
+
+@attrs.define
+class _Silence:
+    fetcher: Fetcher
+    noted_at: Instant
+    since: float
+    """From when the lack of a registration counts."""
 
 
 @attrs.define
@@ -34,26 +49,20 @@ class BrokerContacts:
 
     def __init__(self, now: Callable[[], Instant]) -> None:
         self._now = now
-        self._activated_at = now()
-        self._silent: dict[int, tuple[Fetcher, Instant]] = {}
-        """The fetchers without a later registration or heartbeat, and when each was noted; the oldest first."""
+        self._silent: dict[int, _Silence] = {}
+        """The fetchers without a later registration or heartbeat, the oldest first."""
         self._expiries: dict[int, _Expiries] = {}
         self._log_limiter = LogLimiter()
 
     def note_activation(self) -> None:
         """This node has become the active controller."""
-        self._activated_at = self._now()
         self._expiries.clear()
 
     def note_fetcher(self, broker_id: int, fetcher: Fetcher, *, is_fenced: bool) -> None:
         """A broker has begun to fetch on a connection, or has caught up."""
+        now = self._now()
         self._silent.pop(broker_id, None)
-
-        # After its controlled shutdown, a broker fetches without heartbeats until it has closed its logs. If it has
-        # come from the previous leader in that state, it looks like one that cannot register.
-        if is_fenced and self._now() - self._activated_at < SILENT_S:
-            return
-        self._silent[broker_id] = fetcher, self._now()
+        self._silent[broker_id] = _Silence(fetcher, noted_at=now, since=now + (CLOSING_S if is_fenced else 0))
         if len(self._silent) > BROKERS_MAX:
             del self._silent[next(iter(self._silent))]
 
@@ -92,13 +101,20 @@ class BrokerContacts:
         """The brokers that have only fetched in this epoch. `last_fetches` returns the time of each one's last."""
         if not self._silent:
             return {}
+        now = self._now()
         fetched_at = last_fetches()
         found = {}
-        for broker_id, (fetcher, noted_at) in self._silent.items():
-            last_at = fetched_at.get(broker_id, noted_at)
-            if fetcher.epoch == epoch and self._now() - last_at < REPORT_S:
-                followed_s = last_at - noted_at if fetcher.is_caught_up else 0.0
-                found[broker_id] = SilentBroker(fetcher.address, fetcher.release, followed_s)
+        for broker_id, silence in self._silent.items():
+            fetcher = silence.fetcher
+            last_at = fetched_at.get(broker_id, silence.noted_at)
+            if fetcher.epoch != epoch or now - last_at >= REPORT_S:
+                continue
+
+            # A process that was paused has had no time to register either. The leader's log asks once a second.
+            if now - last_at > PAUSE_S and last_at - silence.since < SILENT_S:
+                silence.since = max(silence.since, now)
+            followed_s = last_at - silence.since if fetcher.is_caught_up else 0.0
+            found[broker_id] = SilentBroker(fetcher.address, fetcher.release, followed_s)
         return found
 
     def expiry_count(self, broker_id: int, broker_epoch: int | None) -> int:
@@ -111,7 +127,7 @@ class BrokerContacts:
         return {
             broker_id: expiries.address
             for broker_id, expiries in self._expiries.items()
-            if expiries.count_after_one_heartbeat >= EXPIRIES_MIN
+            if expiries.count_after_one_heartbeat >= RARE_EXPIRIES_MIN
             and expiries.heartbeats <= 1
             and self._recent_expiries(broker_id, epoch_of(broker_id)) is not None
         }

@@ -51,7 +51,6 @@ def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int
     else:
         obstacles = list(_silence(state, context, broker_id))
     obstacles += degraded.slow_link(context, broker_id)
-    obstacles += _repeated_fencing(context, broker_id)
     shared_id = list(_shared_id(context, broker_id))
     if row is not None:
         # A shared id does not keep a registered broker fenced, so it is not among the obstacles.
@@ -60,7 +59,10 @@ def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int
     obstacles += shared_id
     holds_replicas = bool(state.partition_table.count_of(broker_id))
     if closed is None and not obstacles and not holds_replicas:
-        raise errors.unknown_broker(broker_id, state.end_offset, state.broker_ids())
+        unknown = errors.unknown_broker(broker_id, state.end_offset, state.broker_ids())
+        if context.sessions is not None:
+            unknown.message += "; if it is running, see docs/troubleshooting.md#my-broker-does-not-join"
+        raise unknown
     when = "" if closed is None else f": it was unregistered {context.describe_offset(closed.offset)}"
     advice = [Finding(f"Broker {broker_id} is not registered{when}."), *before_starting(state, context, broker_id)]
     advice += [*obstacles, *_replicas(state, context, broker_id)]
@@ -87,7 +89,7 @@ def _silence(state: MetadataImage, context: ExplainContext, broker_id: int) -> I
     is_certain = broker.followed_s >= SILENT_S or is_too_old(state, broker.release)
     if not is_certain and state.brokers.get(broker_id) is not None:
         return  # It may have fetched once from a new leader, and have ended since.
-    cause = why_silent(state, context.settings, context.voters, broker.release)
+    cause = why_silent(state, context.voters, broker.release)
     yield Finding(
         f"It has fetched the metadata log (from {host_of(broker.address)}), but has sent no registration or heartbeat."
     )
@@ -150,6 +152,7 @@ def _registered(
     if row.fenced:
         yield from before_starting(state, context, row.id)
     yield from obstacles
+    yield from _repeated_fencing(context, row.id)  # The broker may have ended since, so this is no obstacle.
     if row.fenced and not obstacles:
         yield from unfencing(state, context, row)
     for shared in context.shared_addresses:
