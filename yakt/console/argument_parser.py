@@ -10,12 +10,13 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from itertools import takewhile
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 from yakt.client.secret_arguments import shown_arguments
 from yakt.console.connection_options import repetition_warning
 from yakt.console.home_directory import expand_home
 from yakt.console.output import complain
+from yakt.metadata.printable import printable
 from yakt.metadata.secret_text import SECRET_WORD
 
 TARGETS: Mapping[str, Sequence[str]] = {
@@ -52,6 +53,10 @@ class CheckingParser(argparse.ArgumentParser):
         if unknown:
             self.error(f"unrecognized arguments: {shown_arguments(unknown, given)}")
         return parsed
+
+    def error(self, message: str) -> NoReturn:
+        """Escape the control characters of the arguments that the message repeats."""
+        super().error(printable(message))
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """See argparse, which also calls this for `parse_args` and for each verb. Adds the names `empty_arguments`."""

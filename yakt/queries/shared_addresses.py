@@ -75,7 +75,7 @@ def _listeners(broker: BrokerRow) -> list[_Listener]:
 
 
 def _running_together(brokers: list[BrokerRow], sessions: BrokerSessions, cluster_id: str) -> list[BrokerRow]:
-    """Those of the brokers that have reported, in a heartbeat, that they have applied the registrations of all.
+    """The brokers among these that have reported, in a heartbeat, that they have applied the registrations of all.
 
     A killed broker stays unfenced until its session ends, and another broker may take over its address before that.
     """

@@ -12,7 +12,7 @@ from yakt.node.replica.refused_brokers import BROKERS_MAX, LOG_KEYS
 from yakt.queries.joining import REPORT_S, SILENT_S, Fetcher, SilentBroker
 
 EXPIRIES_MIN = 3
-"""So many ended sessions count as "again and again"."""
+"""A broker counts as fenced again and again after this number of ended sessions."""
 RARE_EXPIRIES_MIN = 2
 """Fewer are enough if each of those sessions had only one heartbeat."""
 CLOSING_S = 30.0

@@ -39,7 +39,7 @@ QUERIES = commands_that(lambda properties: properties.way == "query")
 SLOW_WRITES = WRITES & commands_that(lambda properties: properties.is_slow)
 _CHEAP_WRITES = WRITES - SLOW_WRITES - commands_that(lambda properties: properties.is_costly)
 NEVER_SPLIT_RECORDS = 1000
-"""So few changes of partitions always fit into one operation (see `yakt.controller.record_writer`)."""
+"""This number of partition changes always fits into one operation (see `yakt.controller.record_writer`)."""
 
 
 class RequestGroupState(Enum):

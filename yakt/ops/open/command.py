@@ -19,10 +19,10 @@ import trio
 
 from yakt.config.arguments import parsed_by
 from yakt.console import one_shot
+from yakt.console.argument_parser import CheckingParser
 from yakt.console.connection_options import forget_credentials
 from yakt.console.exit_status import DONE, USAGE
 from yakt.console.output import complain
-from yakt.console.usage_errors import EscapingParser
 from yakt.errors import YaktError
 from yakt.line.program_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.logfiles.findings import doubts_about
@@ -79,7 +79,7 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Carry out the command, run the shell, or serve; the exit status. Raises YaktError."""
-    after_path = EscapingParser(prog="yakt open", usage=argparse.SUPPRESS, add_help=False, allow_abbrev=False)
+    after_path = CheckingParser(prog="yakt open", usage=argparse.SUPPRESS, add_help=False, allow_abbrev=False)
     _add_options(after_path)
     _, words = after_path.parse_known_args(arguments.command, arguments)
     if words in (["-h"], ["--help"]):
@@ -125,7 +125,7 @@ def _client(words: Sequence[str], arguments: argparse.Namespace) -> Callable[[st
     if [word.lower() for word in words[:2]] == ["snapshot", "save"]:
         from yakt.ops.backup import command as backup
 
-        parser = EscapingParser(prog="yakt open PATH snapshot")
+        parser = CheckingParser(prog="yakt open PATH snapshot")
         backup.add_arguments(parser)
         saving = parser.parse_args(["save", *words[2:], *options])
         return lambda server: backup.run(argparse.Namespace(**{**vars(saving), "server": server}))

@@ -71,7 +71,7 @@ async def try_addresses(addresses: Iterable[Address]) -> dict[Address, bool]:
 
 
 async def _stay_running(prober: Prober, brokers: Mapping[int, Address]) -> Mapping[int, Address]:
-    """Those of the brokers that are unfenced at the same address, and fetch the log, throughout `WATCH_S`."""
+    """The brokers among these that are unfenced at the same address, and fetch the log, throughout `WATCH_S`."""
     deadline = trio.current_time() + WATCH_S
     while brokers and trio.current_time() < deadline:
         await trio.sleep(POLL_S)
