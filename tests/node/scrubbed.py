@@ -30,9 +30,9 @@ class Scrubbed:
         self.scrubber = Scrubber(node.store, self.snapshots, in_thread)
 
     def names(self, suffix=""):
-        """The files on the disk that a start would read."""
+        """The files on the disk that a start depends on."""
         names = [name for name in self.files.names() if name.endswith(suffix) and "truncated" not in name]
-        names = [name for name in names if not name.startswith(fmt.REPLACED_DIRECTORY)]
+        names = [name for name in names if not name.startswith((fmt.REPLACED_DIRECTORY, fmt.CHECKED))]
         return [name for name in names if not name.endswith((fmt.DELETED, fmt.PART))]
 
     def damage(self, name, fault, share=0.5):

@@ -11,6 +11,7 @@ from tests.storage.fake_files import FakeFiles
 from tests.storage.workload import Workload, check_start
 from yakt.errors import StorageError
 from yakt.ids import Epoch, Offset
+from yakt.storage import format as fmt
 from yakt.storage.damage import DamageList
 
 
@@ -59,7 +60,9 @@ def test_after_any_failed_operation_the_next_start_is_exact(monkeypatch: pytest.
         if fault.name is None:
             assert error is None
             break
-        if error is None:  # The store may do without the bytes of a failed read, but must report the file.
+        if fault.name == fmt.CHECKED:
+            assert (error, reported) == (None, []), "the store does not need this file"
+        elif error is None:  # The store may do without the bytes of a failed read, but must report the file.
             assert (fault.operation, reported) == ("read", [fault.name]), f"an error on {fault.name} was swallowed"
         else:
             assert f"/disk/{fault.name.removesuffix('.tmp')}" in str(error)

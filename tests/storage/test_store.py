@@ -60,6 +60,7 @@ def test_the_first_start_creates_all_files(directory: DirectoryUnderTest) -> Non
         "__cluster_metadata-0/leader-epoch-checkpoint",
         "__cluster_metadata-0/partition.metadata",
         "meta.properties",
+        "yakt.checked",
         "yakt.high-watermark",
         "yakt.recovery-point",
         "yakt.voters",

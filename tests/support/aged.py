@@ -256,7 +256,7 @@ def _append_bytes(store: Store, batches: bytes, end_offset: int) -> None:
     if log.segments[-1].size + len(batches) > log.segment_bytes:
         log._roll()
     active = log.segments[-1]
-    active.note(log.end_offset, active.size)
+    active.begin_block(log.end_offset, active.size)
     log._write(active, [batches])
     log.tail.clear()
     log.end_offset = end_offset

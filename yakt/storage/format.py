@@ -47,6 +47,7 @@ GIVEN_WAY = "yakt.given-way"
 FOREIGN_LOGS = "yakt.foreign-logs"
 HIGH_WATERMARK = "yakt.high-watermark"
 INDEX = "yakt.index"
+CHECKED = "yakt.checked"
 REPLACED_DIRECTORY = "yakt.replaced"
 """See `yakt.storage.replaced`."""
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
@@ -65,6 +66,7 @@ TOP_LEVEL_FILES = (
     FOREIGN_LOGS,
     HIGH_WATERMARK,
     INDEX,
+    CHECKED,
 )
 """YAKt's files outside of LOG_DIRECTORY."""
 BOOTSTRAP_SNAPSHOT_ID = OffsetAndEpoch(Epoch(0), Offset(0))

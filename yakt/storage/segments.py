@@ -13,10 +13,11 @@ from math import ceil, inf
 from typing import cast
 
 import attrs
+import google_crc32c
 
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.errors import CodecError, ReadError, StorageError
-from yakt.ids import Offset, OffsetAndEpoch
+from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.storage import format as fmt
 from yakt.storage.damage import FileDamage
 from yakt.storage.disk import FailStopDisk, File
@@ -33,37 +34,60 @@ READ_BATCHES_MAX = 4096
 """A read of a file ends after this many batches. Megabytes of NoOps would keep the node from its other work."""
 READERS_MAX = 4
 """How many old segments are kept open for reading."""
+NO_CRC = 0
+"""In place of the CRC of a block that the next start must check batch by batch. A CRC that is 0 by chance only costs
+that time."""
 
 
 @attrs.define(eq=False)
 class Segment:
-    """One `.log` file, with the positions of some of its batches. The file is opened when it is needed."""
+    """One `.log` file, with the positions of some of its batches. The file is opened when it is needed.
+
+    Each of these positions starts a block, which has a CRC; see `yakt.storage.checked`.
+    """
 
     base_offset: Offset
     size: int = 0
     file: File | None = None
     _offsets: "array[int]" = attrs.field(factory=lambda: array("q"))
     _positions: "array[int]" = attrs.field(factory=lambda: array("q"))
+    _crcs: "array[int]" = attrs.field(factory=lambda: array("I"))
+    _open_epoch: Epoch | None = None
+    """The epoch of the last block; None if no batch may be added to that block."""
 
     @property
     def name(self) -> str:
         """The path relative to the data directory."""
         return fmt.segment_name(self.base_offset)
 
-    def note(self, base_offset: Offset, position: int) -> None:
-        """A batch starts here. Its position is kept if it is far enough from the last one."""
-        if not self._positions or position - self._positions[-1] >= INDEX_STEP:
-            self._offsets.append(base_offset)
-            self._positions.append(position)
+    def begin_block(self, base_offset: Offset, position: int, epoch: Epoch | None = None, crc: int = NO_CRC) -> None:
+        """A block starts here. Without an epoch and a CRC, each start checks it batch by batch."""
+        self._offsets.append(base_offset)
+        self._positions.append(position)
+        self._crcs.append(crc)
+        self._open_epoch = epoch
+
+    def note_data(self, base_offset: Offset, epoch: Epoch, position: int, data: bytes) -> None:
+        """Add the bytes of valid data batches to the last block, or start a block with them."""
+        if epoch != self._open_epoch or position - self._positions[-1] >= INDEX_STEP:
+            self.begin_block(base_offset, position, epoch, google_crc32c.value(data))
+        else:
+            self._crcs[-1] = google_crc32c.extend(self._crcs[-1], data)
 
     def note_run(self, run: NoOpRun, position: int) -> None:
-        """A run of NoOps starts here. The same positions are kept as if each of its batches were noted."""
-        while True:
-            due_position = self._positions[-1] + INDEX_STEP if self._positions else 0
-            index = max(0, ceil((due_position - position) / no_ops.SIZE))
-            if index >= run.count:
-                return
-            self.note(Offset(run.base_offset + index), position + index * no_ops.SIZE)
+        """A run of NoOps starts here. The blocks are the same as if each of its batches were noted."""
+        index = 0
+        while index < run.count:
+            at = index * no_ops.SIZE
+            room = self._positions[-1] + INDEX_STEP - (position + at) if run.leader_epoch == self._open_epoch else 0
+            count = ceil((room if room > 0 else INDEX_STEP) / no_ops.SIZE)
+            data = run.data[at : at + count * no_ops.SIZE]
+            self.note_data(Offset(run.base_offset + index), run.leader_epoch, position + at, data)
+            index += count
+
+    def copy_index(self) -> tuple[bytes, bytes, bytes]:
+        """The base offsets, positions and CRCs of the blocks, as the bytes of their arrays."""
+        return self._offsets.tobytes(), self._positions.tobytes(), self._crcs.tobytes()
 
     def batch_before(self, offset: Offset) -> tuple[int, int]:
         """The position and base offset of a batch at or before the one with `offset`.
@@ -78,6 +102,12 @@ class Segment:
         while self._positions and self._positions[-1] >= position:
             self._positions.pop()
             self._offsets.pop()
+            self._crcs.pop()
+
+        # The CRC of the last block may include bytes that are gone.
+        self._open_epoch = None
+        if self._crcs:
+            self._crcs[-1] = NO_CRC
 
 
 @attrs.define(eq=False)
@@ -148,8 +178,13 @@ class SegmentedLog:
                 pending = 0
                 active = self._roll()
 
-            active.note(batch.base_offset, active.size + pending)
-            pieces += (wire.head(batch), batch.body)
+            # A body may have been damaged in memory since it got its CRC. The block's CRC must not hide that.
+            data = wire.encode(batch)
+            if batch.control or google_crc32c.value(batch.body) != batch.crc:
+                active.begin_block(batch.base_offset, active.size + pending)
+            else:
+                active.note_data(batch.base_offset, batch.leader_epoch, active.size + pending, data)
+            pieces.append(data)
             pending += batch.size
             self.end_offset = batch.end_offset
             self.tail.add(batch)

@@ -19,8 +19,8 @@ from yakt.batch import ControlRecord, KRaftVersion, RecordBatch
 from yakt.errors import DamagedDirectoryError, StorageError
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.logger import logger
+from yakt.storage import checked, truncated
 from yakt.storage import format as fmt
-from yakt.storage import truncated
 from yakt.storage.cleaner import Cleaner
 from yakt.storage.cleaner import LogLimits as LogLimits
 from yakt.storage.derived_file import DerivedFile
@@ -247,6 +247,7 @@ class Store:
         self.foreign_logs = ForeignLogsFile(disk)
         self.damage = disk.damage
         self.damage.is_in_use = lambda name: self.files.expected(name) is not None
+        checked.save(disk, log)
 
     # --- the log ---
 
@@ -508,6 +509,9 @@ class Store:
         if self._newest is snapshot and snapshot.id.offset <= self._log.end_offset:
             self._mark_snapshot()
             self._log.save_recovery_point()
+            # After a crash, a start then decodes only the batches that it has to replay anyway. The snapshot has just
+            # been synced in this thread, so a disk that hangs does not get here.
+            checked.save(self._disk, self._log)
 
     def _mark_snapshot(self) -> None:
         """Measure the log after the newest snapshot again."""
@@ -536,6 +540,7 @@ class Store:
                 self._log.finish()
                 self.note_committed(self._committed)
                 self._high_watermark.sync()
+                checked.save(self._disk, self._log)
         finally:
             self._high_watermark.close()
             self._log.abandon()

@@ -54,7 +54,8 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
     replaced = [str(path.relative_to(data)) for path in (*data.glob("*/*.checkpoint"), segment)]
     keep_replaced(FailStopDisk(OsFiles(data)), replaced)
     assert (data / fmt.REPLACED_DIRECTORY / segment.name).exists()
-    assert {"yakt.voters", "yakt.history", "yakt.high-watermark"} <= {path.name for path in data.iterdir()}
+    own_files = {"yakt.voters", "yakt.history", "yakt.high-watermark", "yakt.checked"}
+    assert own_files <= {path.name for path in data.iterdir()}
     controls = [record for batch in wire.split(segment.read_bytes()) for record in batch.control]
     assert any(isinstance(record, LeaderChange) and record.lineage_id != ZERO_UUID for record in controls)
     history = (data / "yakt.history").read_bytes()

@@ -4,6 +4,7 @@ import pytest
 
 from tests.storage.directories import NOW_MS, SEGMENT_0, SimulatedDirectory, epoch_of, fill, read_all, take_snapshot
 from yakt.errors import ReadError
+from yakt.storage import format as fmt
 from yakt.storage.format import snapshot_name
 from yakt.storage.scrub.check import begin_check
 from yakt.storage.store import LogLimits
@@ -38,8 +39,9 @@ def damage_in(file, data, piece):
 def test_every_change_of_every_file_is_found_also_before_the_start_of_the_log():
     directory, store, snapshot_id = filled()
     store.files.trim(snapshot_id, NOW_MS)
-    assert sorted(store.files.names()) == directory.names()
-    for name in directory.names():
+    # A start does not depend on yakt.checked, so the scrubber has nothing to repair there.
+    assert sorted([*store.files.names(), fmt.CHECKED]) == directory.names()
+    for name in store.files.names():
         file, data = store.files.expected(name), directory.content(name)
         assert not any(damage_in(file, data, piece) for piece in range(1, 100)), name
         assert all(damage_in(file, changed, 50) for changed in changes(data)), name
