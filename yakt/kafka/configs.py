@@ -1,6 +1,7 @@
 """IncrementalAlterConfigs, AlterConfigs and DescribeConfigs."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
 from yakt.errors import RefusedError
@@ -141,10 +142,20 @@ def describe_configs(request: wire.DescribeConfigsRequest, context: RequestConte
     response.
     """
     once = {(one.resource_type, one.resource_name): one for one in reversed(request.resources)}
-    return wire.DescribeConfigsResponse(results=tuple(_described(one, context) for one in reversed(once.values())))
+    topic_defaults = _described_defaults(tuple(changed_defaults(context).items()))
+    results = tuple(_described(one, context, topic_defaults) for one in reversed(once.values()))
+    return wire.DescribeConfigsResponse(results=results)
 
 
-def _described(resource: wire.DescribeConfigsResource, context: RequestContext) -> wire.DescribeConfigsResult:
+@lru_cache(maxsize=1)  # many clients ask for one topic in each request
+def _described_defaults(changed: tuple[tuple[str, tuple[str, int]], ...]) -> Mapping[str, wire.DescribedConfig]:
+    """The configs of a topic that sets none, sorted by name. All topics share these objects."""
+    return _described_configs(TOPIC_CONFIG, KAFKA_DEFAULTS | dict(changed))
+
+
+def _described(
+    resource: wire.DescribeConfigsResource, context: RequestContext, topic_defaults: Mapping[str, wire.DescribedConfig]
+) -> wire.DescribeConfigsResult:
     resource_type, name = resource.resource_type, resource.resource_name
     if resource_type not in ENTITY_KINDS:
         return wire.DescribeConfigsResult(
@@ -161,22 +172,22 @@ def _described(resource: wire.DescribeConfigsResource, context: RequestContext) 
     is_cluster_default = resource_type == BROKER_CONFIG and not name
     source = ConfigSource.CLUSTER if is_cluster_default else CONFIG_SOURCES[resource_type]
     found = {key: (value, source) for key, value in context.image.configs_set(resource_type, name).items()}
-    if resource_type == TOPIC_CONFIG:
-        found = KAFKA_DEFAULTS | changed_defaults(context) | found
-    elif resource_type == BROKER_CONFIG and not is_cluster_default:
+    if resource_type == BROKER_CONFIG and not is_cluster_default:
         found = _inherited_by_controller(context) | found
+    described = _described_configs(resource_type, found)
+    if resource_type == TOPIC_CONFIG:
+        described = {**topic_defaults, **described}
+        if len(described) > len(topic_defaults):  # Only a config without a shown default is out of order.
+            described = dict(sorted(described.items()))
+
     keys = resource.configuration_keys
-    return wire.DescribeConfigsResult(
-        ErrorCode.NONE,
-        None,
-        resource_type,
-        name,
-        tuple(
-            _described_config(resource_type, key, value, where)
-            for key, (value, where) in sorted(found.items())
-            if keys is None or key in keys
-        ),
-    )
+    configs = described.values() if keys is None else (one for key, one in described.items() if key in keys)
+    return wire.DescribeConfigsResult(ErrorCode.NONE, None, resource_type, name, tuple(configs))
+
+
+def _described_configs(resource_type: int, found: Mapping[str, tuple[str, int]]) -> dict[str, wire.DescribedConfig]:
+    """Describe these values with their sources, sorted by name."""
+    return {key: _described_config(resource_type, key, value, source) for key, (value, source) in sorted(found.items())}
 
 
 def changed_defaults(context: RequestContext) -> dict[str, tuple[str, int]]:
