@@ -4,6 +4,7 @@
 has the topic's creation, it also has every config that was ever set for that topic. Any other one is a leftover.
 """
 
+import re
 import zlib
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -37,6 +38,9 @@ IN_USE_NAMED_MAX = 1000
 """An existing topic may rely on a dropped config to keep its records, so far more of those are named."""
 _SAMPLES = (TopicRecord("", ZERO_UUID), RemoveTopicRecord(ZERO_UUID), ConfigRecord(TOPIC_CONFIG, "", "", None))
 """The types that matter here. Most other records are of partitions, and need not be decoded."""
+_HEAD_BYTES = 21
+"""The size of the shortest TopicRecord, up to its tags. Topics with the same first bytes only cost time."""
+_SEARCH_BYTES = 1 << 20
 
 
 @attrs.frozen
@@ -89,11 +93,39 @@ def _leader_has_same_state(files: HeldFiles, snapshot_id: OffsetAndEpoch) -> boo
 
 
 def may_have_inherited(files: HeldFiles) -> bool:
-    """Whether `drop_inherited` can find anything in the newest snapshot. This takes less time than loading it."""
-    for snapshot_id, file in files.snapshots[-1:]:
-        logged = _logged_keys(files, snapshot_id)
-        for batch in checked_batches(file, snapshot_id) if logged else ():
-            if any(isinstance(one, ConfigRecord) and _is_inherited(one, logged) for one in _topics_and_configs(batch)):
+    """Whether `drop_inherited` can find a config that can delete records in the newest snapshot.
+
+    This takes less time than loading the snapshot. Decoding a busy log takes seconds, so that is only done if the log
+    has the creation of a topic with such a config. A config that only the log has cannot be inherited.
+    """
+    if not files.snapshots:
+        return False
+    snapshot_id, file = files.snapshots[-1]
+    topics: dict[str, TopicRecord] = {}
+    deleting: list[ConfigRecord] = []
+    for batch in checked_batches(file, snapshot_id):
+        for record in _topics_and_configs(batch):
+            if isinstance(record, TopicRecord):
+                topics[record.name] = record
+            elif isinstance(record, ConfigRecord) and record.name in TOPIC_KEYS:
+                deleting.append(record)
+
+    names = topics.keys() & {record.resource_name for record in deleting}
+    if not names or not _may_have_created(files, [topics[name] for name in names]):
+        return False
+    logged = _logged_keys(files, snapshot_id)
+    return any(_is_inherited(record, logged) for record in deleting)
+
+
+def _may_have_created(files: HeldFiles, topics: Iterable[TopicRecord]) -> bool:
+    """False if the log has none of these records. It is never compressed, so its bytes are searched as they are."""
+    heads = {encode(topic)[:_HEAD_BYTES] for topic in topics}
+    type_and_version = encode(_SAMPLES[0])[:3]
+    for _, segment in files.segments:
+        for position in range(0, segment.size, _SEARCH_BYTES):
+            data = segment.read(position, _SEARCH_BYTES + _HEAD_BYTES)
+            starts = (match.start() for match in re.finditer(re.escape(type_and_version), data))
+            if any(data[start : start + _HEAD_BYTES] in heads for start in starts):
                 return True
     return False
 

@@ -15,9 +15,11 @@ from yakt.errors import StorageError
 from yakt.image import from_log, snapshot
 from yakt.image.image import MetadataImage
 from yakt.image.row_records import HASH_FORM
+from yakt.logfiles import leftovers
 from yakt.logfiles.state import load_image
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
+from yakt.metadata.retention import TOPIC_KEYS
 from yakt.metadata.tags import ImageHashTag, image_hash_record
 from yakt.server.moving_in import check_movable
 from yakt.wire import batch as wire
@@ -128,6 +130,33 @@ def test_a_node_still_starts_with_an_inherited_config_that_deletes_nothing(machi
     check_movable(DATA)
     machine.translate(DEDICATED)
     assert "max.message.bytes=5000" in machine.check(5)
+
+
+@pytest.mark.parametrize(
+    ("before", "in_snapshot", "after"),
+    [
+        ([[NEW]], [NEW, r.ConfigRecord(2, "orders", "max.message.bytes", "5000")], []),
+        ([*DELETED, [NEW]], [NEW], [[SHORT]]),
+        ([[r.TopicRecord("other", b"t" * 16)]], [NEW, SHORT], []),
+    ],
+    ids=["harmless config", "only in the log", "topic older than the log"],
+)
+def test_a_start_does_not_decode_the_old_log_if_no_config_can_be_refused(
+    machine, monkeypatch, before, in_snapshot, after
+):
+    write(before, in_snapshot, after)
+    monkeypatch.setattr(leftovers, "scan", lambda _: pytest.fail("the log before the snapshot was decoded"))
+    check_movable(DATA)
+
+
+@pytest.mark.parametrize("name", ["a", "long" * 60])
+def test_each_config_that_can_delete_records_is_refused_wherever_the_search_divides_the_log(machine, monkeypatch, name):
+    monkeypatch.setattr(leftovers, "_SEARCH_BYTES", 7)
+    topic = r.TopicRecord(name, NEW.topic_id)
+    for key in TOPIC_KEYS:
+        write([[topic]], [topic, r.ConfigRecord(2, name, key, "1")])
+        with pytest.raises(StorageError, match=f"topic/{name} {key}=1"):
+            check_movable(DATA)
 
 
 def test_a_log_is_intact_although_a_topic_has_inherited_from_a_refused_one(machine):
