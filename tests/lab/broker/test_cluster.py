@@ -189,11 +189,14 @@ def test_every_api_can_fail(cluster: KafkaCluster, leader: Wire) -> None:
 # --- limits, and what is left out
 
 
-def test_the_oldest_records_go_when_the_memory_is_full(cluster: KafkaCluster, leader: Wire) -> None:
+def test_the_oldest_records_of_a_large_topic_go_when_the_memory_is_full(cluster: KafkaCluster, leader: Wire) -> None:
+    cluster.create_topic("small", assignment=[[11]])
+    assert leader.produce("small", encoded(b"a")) == (0, 0)
     for offset in range(25):
         assert leader.produce("t", encoded(bytes(100_000))) == (0, offset)
-    assert (leader.list_offset("t", -2).offset, len(leader.values("t", 15))) == (15, 10)
-    assert cluster.logs(10_000).count("the oldest are deleted") == 1
+    assert (leader.list_offset("t", -2).offset, len(leader.values("t", 16))) == (16, 9)
+    assert leader.values("small") == [b"a"]
+    assert cluster.logs(10_000).count("the oldest are deleted; to keep them, raise memory= (--simulated-memory)") == 1
 
 
 def test_what_is_left_out_is_refused_at_once_and_by_name(cluster: KafkaCluster, leader: Wire) -> None:

@@ -3,6 +3,7 @@
 The leader's log is cleaned, and the followers that copy take over the result. A lagging follower cleans its own log.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 
 import trio
@@ -20,6 +21,8 @@ NOTICE_INTERVAL_S = 1.0
 """How often brokers without retention look for records that Kafka would delete."""
 FULL_MEMORY_GOAL = 7 / 8
 """The share of a full memory that may stay in use. The rest is freed, so that not every write starts the jobs."""
+SPARED_SHARE = 1 / 2
+"""The share of a full memory that the smallest topics may keep. Compacted topics may keep as much."""
 
 
 class Cleaner:
@@ -67,7 +70,7 @@ class Cleaner:
             await self._compact_logs(only_if_due=False)
 
     async def make_room(self) -> None:
-        """If the memory is full, run the jobs that are on. If it is still full, delete the oldest records."""
+        """If the memory is full, compact the largest topics if that job is on, and then delete their oldest records."""
         if not self._replicas.memory.is_full and not self._is_freeing:
             return
         async with self._compacting:
@@ -109,8 +112,8 @@ class Cleaner:
     def _expired_end_offset(self, partition: Partition, log: Log) -> int:
         return expired_end_offset(log.segments, log.high_watermark, partition.policy, self._wall_ms())
 
-    def _delete_expired(self, *, with_stopped: bool = False) -> None:
-        for partition, log in self._logs(with_stopped=with_stopped):
+    def _delete_expired(self) -> None:
+        for partition, log in self._logs():
             if end_offset := self._expired_end_offset(partition, log):
                 newest = log.segments[0].max_timestamp
                 is_old = 0 <= partition.policy.retention_ms < self._wall_ms() - newest
@@ -139,13 +142,31 @@ class Cleaner:
     async def _free_memory(self) -> None:
         """Stopped brokers' logs are cleaned too, because they hold on to batches that the others have dropped."""
         memory = self._replicas.memory
-        has_jobs = self._config.has_retention or self._config.has_compaction
-        goal = int(memory.limit * FULL_MEMORY_GOAL) if has_jobs else memory.limit
-        if memory.is_full and self._config.has_retention:
-            self._delete_expired(with_stopped=True)
+        goal = int(memory.limit * FULL_MEMORY_GOAL)
         while memory.is_full:
             if not await self._compact_urgently(goal):
                 self._delete_oldest(goal)
+
+    def _logs_of_small_topics(self) -> set[Log]:
+        """The logs of the smallest topics, which together use at most half of the memory.
+
+        A full memory spares these, so that a test with many records does not take those of the other tests. Without
+        the bound, the small topics of finished tests would leave no room for a larger one.
+        """
+        memory = self._replicas.memory
+        logs_by_topic: dict[str, list[Log]] = defaultdict(list)
+        for partition in self._replicas.partitions.values():
+            logs_by_topic[partition.row.topic] += partition.logs.values()
+        sizes = {topic: memory.used_by(logs) for topic, logs in logs_by_topic.items()}
+
+        small: set[Log] = set()
+        used = 0
+        for topic in sorted(sizes, key=sizes.__getitem__):
+            used += sizes[topic]
+            if used > memory.limit * SPARED_SHARE:
+                break
+            small.update(logs_by_topic[topic])
+        return small
 
     def _logs_to_compact_urgently(self) -> list[tuple[Partition, Log]]:
         logs = self._compacted_logs(with_stopped=True) if self._config.has_compaction else ()
@@ -153,12 +174,14 @@ class Cleaner:
 
     async def _compact_urgently(self, goal: int) -> bool:
         """Give each log one round, until only `goal` bytes are in use. Returns whether any log needed one."""
+        logs = self._logs_to_compact_urgently()
+        spared = self._logs_of_small_topics() if logs else set()
         has_worked = False
-        for partition, log in self._logs_to_compact_urgently():
+        for partition, log in logs:
             if self._replicas.memory.used <= goal:
                 break
             end_offset = cleanable_end_offset(log, partition.policy, self._wall_ms(), is_urgent=True)
-            if end_offset > log.clean_offset:
+            if log not in spared and end_offset > log.clean_offset:
                 await self._compact(partition, log, end_offset, is_urgent=True)
                 has_worked = True
         return has_worked
@@ -166,7 +189,12 @@ class Cleaner:
     def _delete_oldest(self, goal: int) -> None:
         """The oldest records of a compacted topic are still current, so other topics go first while they have more."""
         memory = self._replicas.memory
+        spared = self._logs_of_small_topics()
         compacted = {log for partition, _ in self._logs_to_compact_urgently() for log in partition.logs.values()}
-        memory.make_room(goal, spared=compacted if memory.used_by(compacted) <= memory.limit / 2 else set())
-        size = f"{memory.limit / 2**20:g} MiB"
-        self._report_once(f"the records have filled their {size} of memory; from now on the oldest are deleted", "full")
+        if memory.used_by(compacted) <= memory.limit * SPARED_SHARE:
+            spared |= compacted
+        memory.make_room(goal, spared)
+
+        what = f"the records have filled their {memory.limit / 2**20:g} MiB of memory"
+        advice = "to keep them, raise memory= (--simulated-memory)"
+        self._report_once(f"{what}; from now on, in the largest topics, the oldest are deleted; {advice}", "full")

@@ -80,7 +80,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--simulated-memory",
         metavar="SIZE",
-        help="the memory for the records of simulated brokers, beyond which the oldest are deleted "
+        help="the memory for the records of simulated brokers, beyond which the largest topics lose their oldest "
         f"(default: {MEMORY >> 20}MiB)",
     )
     parser.add_argument(
