@@ -64,6 +64,13 @@ class Wire:
         self.send(api, body, version)
         return self.receive()
 
+    def ask_together(self, api: Api, bodies: list[Any]) -> list[Any]:
+        """Send these requests in one write, and return their responses."""
+        frames = [codec.encode_request(api, api.max_version, 7, "wire", body) for body in bodies]
+        self.socket.sendall(b"".join(len(frame).to_bytes(4) + frame for frame in frames))
+        self._sent += [(api, api.max_version)] * len(bodies)
+        return [self.receive() for _ in bodies]
+
     def metadata(self, *topics: str, creates: bool = False) -> descriptions.MetadataResponse:
         asked = tuple(descriptions.MetadataRequestTopic(name=name) for name in topics)
         return self.ask(apis.METADATA, descriptions.MetadataRequest(asked, creates))

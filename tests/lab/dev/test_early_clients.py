@@ -8,13 +8,16 @@ import shutil
 import socket
 import ssl
 import subprocess
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
 
-from tests.lab.broker.wire import WAIT_S, connect_early, free_ports
+from tests.lab.broker.records import encoded
+from tests.lab.broker.wire import WAIT_S, Wire, connect_early, free_ports
 from tests.support.manual import scripts
+from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.dev.own_command import yakt_command
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -136,6 +139,33 @@ def test_a_test_in_go_kills_and_starts_a_broker_of_the_script_for_ci(tmp_path):
 
     done = run_recipe(tmp_path, port, "./orders.test -test.v", start=start)
     assert (done.returncode, "PASS: TestWithoutBroker12" in done.stdout) == (0, True), done
+
+
+def test_the_request_after_the_manuals_wait_gets_the_injected_error(tmp_path):
+    port = free_ports(3)
+    [start] = scripts("testing.md", "Kill a broker from a test")
+    [inject] = scripts("testing.md", "Wait until a command has taken effect")
+    # The test's commands reach `yakt dev` late, so a script that does not wait is always too early.
+    tests = 'mkfifo late.in; exec 4<> late.in; DEV_INPUT="$PWD/late.in"\n'
+    tests += '(exec 4>&- 2>&-; while read -r line; do sleep 0.2; echo "$line"; done) < late.in >&3 &\n'
+    tests += f"{inject}echo > injected; read -r _ < go.on\n" * 2
+    os.mkfifo(tmp_path / "go.on")
+    os.mkfifo(tmp_path / "injected")
+    codes = []
+
+    def produce_after_each_command():
+        for _ in range(2):
+            (tmp_path / "injected").read_text()
+            with Wire(f"127.0.0.1:{port}") as wire:
+                codes.append(wire.produce("orders", encoded(b"a"))[0])
+            (tmp_path / "go.on").write_text("\n")
+
+    producer = threading.Thread(target=produce_after_each_command, daemon=True)
+    producer.start()
+    done = run_recipe(tmp_path, port, tests, start=start, shell=("sh", "-e"))
+    assert done.returncode == 0, done
+    producer.join(WAIT_S)
+    assert codes == [ErrorCode.POLICY_VIOLATION] * 2
 
 
 def test_the_script_for_ci_runs_no_tests_against_another_program_on_its_port(tmp_path):

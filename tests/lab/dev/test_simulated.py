@@ -11,9 +11,14 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.lab.broker.confluent import write
 from tests.lab.broker.records import encoded
-from tests.lab.broker.wire import WAIT_S, Wire
+from tests.lab.broker.wire import WAIT_S, Wire, free_ports
 from tests.lab.dev.running import running
+from tests.support.manual import scripts
+from tests.support.polling import eventually
 from yakt.cli import main
+from yakt.kafka.error_codes import ErrorCode
+from yakt.lab.broker import apis
+from yakt.lab.broker.messages import descriptions, groups
 from yakt.lab.dev.configs import dev_configs
 
 pytestmark = pytest.mark.processes
@@ -42,7 +47,8 @@ def test_strict_brokers_with_the_variables_of_a_container() -> None:
     variables = ("--broker-config=KAFKA_NODE_ID=1", "--broker-config=KAFKA_LOG_RETENTION_HOURS=1")
     with running("--simulated=1", "--strict", *variables) as dev, Wire(dev.address) as wire:
         assert "a container and its listeners: KAFKA_NODE_ID" in dev.printed
-        assert [wire.metadata("t", creates=True).topics[0].error_code for _ in range(2)] == [3, 0]
+        assert wire.metadata("t", creates=True).topics[0].error_code == 3
+        eventually(lambda: wire.metadata("t").topics[0].partitions)
         dev.type("fail all api=Produce error=POLICY_VIOLATION topic=t delay=0.01", "topic=t delay=0.01")
         assert [wire.produce("t", encoded(b"from 2023")) for _ in range(2)] == [(44, -1), (0, 0)]
         dev.type("coordinator", "coordinator needs the id of a consumer group")
@@ -51,6 +57,38 @@ def test_strict_brokers_with_the_variables_of_a_container() -> None:
         assert [wire.commit(group, "t", 1) for group in ("other", "Billing")] == [0, 44]
         dev.type("clean logs", "the logs were cleaned")
         assert wire.list_offset("t", -2).offset == 1
+
+
+@pytest.mark.slow
+def test_requests_that_are_sent_without_waiting_do_not_find_what_the_first_one_creates() -> None:
+    """This test does not run on real brokers: there, the creation overtakes some of these requests."""
+    asked = (descriptions.MetadataRequestTopic(name="t"),)
+    for_topic = [descriptions.MetadataRequest(asked, creates) for creates in (True, True, False)]
+    for_coordinator = [groups.FindCoordinatorRequest(coordinator_keys=("g",))] * 2
+    with running("--simulated=1", "--strict") as dev, Wire(dev.address) as wire:
+        responses = wire.ask_together(apis.METADATA, for_topic)
+        assert [one.topics[0].error_code for one in responses] == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION] * 3
+        responses = wire.ask_together(apis.FIND_COORDINATOR, for_coordinator)
+        assert [one.coordinators[0].error_code for one in responses] == [ErrorCode.COORDINATOR_NOT_AVAILABLE] * 2
+        assert wire.coordinator("g") == 11
+
+        # A new client of librdkafka sends two requests, and shows the second response. A stall can delay that one.
+        names = [f"listed-{number}" for number in range(10)]
+        listed = [AdminClient({"bootstrap.servers": dev.address}).list_topics(name, WAIT_S) for name in names]
+        errors = [one.topics[name].error for name, one in zip(names, listed, strict=True)]
+        assert [error and error.code() for error in errors].count(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) > len(names) / 2
+
+
+@pytest.mark.slow
+def test_the_manuals_command_for_a_compose_service_advertises_kafka_9092() -> None:
+    [command] = scripts("testing.md", "A service in a Compose file")
+    flags = command.split()[2:]
+    at = flags.index("--broker-port") + 1
+    shift = free_ports(6) - int(flags[at])
+    flags[at] = str(int(flags[at]) + shift)
+    with running(*flags), Wire(f"127.0.0.1:{9092 + shift}") as wire:
+        advertised = [(one.host, one.port - shift) for one in wire.metadata().brokers]
+    assert advertised == [("kafka", 9092), ("kafka", 9093), ("kafka", 9094)]
 
 
 @pytest.mark.slow

@@ -70,6 +70,8 @@ class ConnectedClient:
     """The name and version of the client's library, from its ApiVersions request (KIP-511)."""
     sends_bare_tokens: bool = False
     """After SaslHandshake 0, its frames are tokens without a request around them, until it has logged in."""
+    received_at: float = 0.0
+    """When the broker has read the current request, on Trio's clock. Requests that were read together share it."""
 
     @property
     def principal(self) -> str:

@@ -64,6 +64,8 @@ class Shared:
     """For each listener, the address that each broker advertises."""
     producer_ids: deque[int] = attrs.Factory(deque)
     """The ids that the controller has allocated, and that no producer has received yet."""
+    hidden_until: dict[str, float] = attrs.Factory(dict)
+    """For each topic that strict brokers have just created automatically, the time from which requests find it."""
     _reported: set[str] = attrs.Factory(set)
     _denials: set[str] = attrs.Factory(set)
 

@@ -12,7 +12,7 @@ from yakt.lab.broker.call import Call
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, hash_of
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.group import Group, GroupRules, GroupState, Joiner, refused_join
-from yakt.lab.broker.handlers.metadata import create_missing
+from yakt.lab.broker.handlers.metadata import create_missing, is_hidden
 from yakt.lab.broker.messages import groups as wire
 from yakt.lab.broker.permissions import GROUP, NOT_ASKED, TRANSACTIONAL_ID, authorized_operations
 
@@ -36,8 +36,6 @@ async def find_coordinator(request: wire.FindCoordinatorRequest, call: Call) -> 
     topic = COORDINATING_TOPICS.get(request.key_type)
     resource = GROUP if topic == OFFSETS_TOPIC else TRANSACTIONAL_ID
     keys = request.coordinator_keys if call.version >= MANY_KEYS_SINCE else (request.key,)
-    # Kafka answers before it has created the topic.
-    is_too_early = call.shared.config.is_strict and call.image.topics.get(topic or "") is None
     if topic is not None and call.failure is None and any(call.may(resource, key) for key in keys):
         await create_missing((topic,), call)
 
@@ -48,7 +46,7 @@ async def find_coordinator(request: wire.FindCoordinatorRequest, call: Call) -> 
             code, why = ErrorCode.INVALID_REQUEST, call.shared.leave_out(SHARE_GROUPS)
         elif denied := call.denial(resource, key):
             code = denied
-        elif injected is None and not is_too_early and (homes := call.shared.partitions_of(topic)):
+        elif injected is None and not is_hidden(topic, call) and (homes := call.shared.partitions_of(topic)):
             for broker_id, host, port, _ in call.endpoints((homes[hash_of(key) % len(homes)].row.leader,)):
                 return wire.Coordinator(key, broker_id, host, port)
         return wire.Coordinator(key, -1, "", -1, code, why)

@@ -1,6 +1,8 @@
 """Metadata, DescribeCluster, DescribeTopicPartitions and ApiVersions: how clients find their way."""
 
-from collections.abc import Collection
+import math
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 
 import msgspec
 import trio
@@ -24,6 +26,8 @@ from yakt.metadata.topic_names import check_name
 
 PARTITIONS_MAX = 2000
 """Of one DescribeTopicPartitions response. Kafka calls this max.request.partition.size.limit."""
+CREATION_S = 0.05
+"""How long strict brokers hide a topic that they have created. By default, clients wait longer before they retry."""
 TOPIC_IDS_SINCE = 12
 """The first version of Metadata in which a client may name a topic by its id."""
 
@@ -91,7 +95,7 @@ async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataRe
             if code := call.topic_failures.get(name) or call.denial(TOPIC, name):
                 return wire.MetadataResponseTopic(code, name)
             topic = call.image.topics.get(name)
-            if topic is None or name in refused:
+            if topic is None or name in refused or is_hidden(name, call):
                 return wire.MetadataResponseTopic(refused.get(name) or _why_missing(name), name)
         partitions = tuple(_partition(row, alive) for row in call.image.partitions_of(topic))
         is_asked = request.include_topic_authorized_operations
@@ -137,7 +141,7 @@ def _controller_id(alive: Collection[int], call: Call) -> int:
 async def _create_for_client(names: Collection[str], call: Call) -> dict[str, int]:
     """As `create_missing`, for the topics that the client may both describe and create.
 
-    Kafka answers before the topic exists. Strict brokers give that answer too, but the next request finds the topic.
+    Kafka answers before the topic exists. Strict brokers give that answer too.
     """
     missing = {name for name in names if call.image.topics.get(name) is None and call.may(TOPIC, name)}
     denied = {name for name in missing if not call.viewer.may(AUTO_CREATION.need(name))}
@@ -161,11 +165,38 @@ async def create_missing(names: Collection[str], call: Call) -> dict[str, int]:
     missing = [name for name in sorted(names) if call.image.topics.get(name) is None and _is_valid(name)]
     wanted = tuple(automatic_topic(name, call.shared.config) for name in missing[:PARTITIONS_MAX])
     if wanted:
-        with trio.move_on_after(CONTROLLER_S):
+        with trio.move_on_after(CONTROLLER_S), _hiding([topic.name for topic in wanted], call):
             created = await call.shared.controller.administer(CREATE_TOPICS, topics.CreateTopicsRequest(wanted))
             final = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.INVALID_REPLICATION_FACTOR)
             return {topic.name: topic.error_code for topic in created.topics if topic.error_code in final}
     return {}
+
+
+@contextmanager
+def _hiding(names: Collection[str], call: Call) -> Iterator[None]:
+    """Strict brokers hide these topics while the block creates them, and for a moment afterwards.
+
+    On Kafka, a request that a client sends without waiting may not find the topic either. librdkafka sends two
+    requests at once, and shows only the second response.
+    """
+    shared = call.shared
+    if not shared.config.is_strict:
+        yield
+        return
+    shared.hidden_until = {name: end for name, end in shared.hidden_until.items() if end > call.client.received_at}
+    shared.hidden_until |= dict.fromkeys(names, math.inf)
+    try:
+        yield
+    finally:
+        now = trio.current_time()
+        for name in names:
+            is_created = call.image.topics.get(name) is not None
+            shared.hidden_until[name] = now + CREATION_S if is_created else now
+
+
+def is_hidden(name: str, call: Call) -> bool:
+    """Whether this request has come too soon after the automatic creation of the topic to find it."""
+    return call.client.received_at < call.shared.hidden_until.get(name, -math.inf)
 
 
 def automatic_topic(name: str, config: BrokerConfig) -> topics.CreatableTopic:
