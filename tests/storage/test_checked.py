@@ -243,6 +243,18 @@ def test_an_unchanged_block_is_refused_after_batches_that_it_does_not_continue(b
     assert start_on(contents, contents[fmt.CHECKED]) == expected
 
 
+def test_an_epoch_without_a_leader_change_is_not_hidden_in_a_block():
+    node = Node(1, [])
+    store = node.open()
+    fill(store, LOG[:2])
+    take_snapshot(store, 3, 1)
+    store.clean(NOW_MS)
+    fill(store, [data(3, 2)])  # The store accepts any epoch at the start of its log.
+    store.close()
+    with pytest.raises(DamagedDirectoryError, match="epoch 2 does not start with a LeaderChange"):
+        node.open()
+
+
 @pytest.mark.parametrize("operation", ["create", "write", "read", "unlink", "no room"])
 def test_an_error_with_the_file_does_not_stop_the_node(operation):
     node = Node(1, LOG[:50]).write()

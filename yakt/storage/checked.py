@@ -17,9 +17,10 @@ import sys
 import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import NamedTuple
+from itertools import pairwise
 
 import google_crc32c
+import msgspec
 
 from yakt.ids import Epoch, Offset
 from yakt.storage import format as fmt
@@ -37,7 +38,7 @@ _PLACE = struct.Struct(">q4xi")
 """The base offset and the leader epoch in the head of a batch."""
 
 
-class StoredBlocks(NamedTuple):
+class StoredBlocks(msgspec.Struct, frozen=True):
     """The blocks of one segment. `offsets` and `positions` also have the end of the last block."""
 
     offsets: Sequence[int] = ()
@@ -45,7 +46,7 @@ class StoredBlocks(NamedTuple):
     crcs: Sequence[int] = ()
 
 
-class Block(NamedTuple):
+class Block(msgspec.Struct, frozen=True, gc=False):
     """Valid data batches with the offsets `[base_offset, end_offset)`, in `size` bytes from `position` on."""
 
     base_offset: Offset
@@ -106,12 +107,12 @@ def _parse_segments(data: memoryview) -> Iterator[tuple[Offset, StoredBlocks]]:
 
 def unchanged_blocks(stored: StoredBlocks, file: File) -> Iterator[Block]:
     """Read a segment, and return the blocks whose bytes still have the stored CRC. Raises ReadError."""
-    for index, crc in enumerate(stored.crcs):
-        position = stored.positions[index]
-        size = stored.positions[index + 1] - position
-        if crc == NO_CRC or position + size > file.size:
+    end_offsets = stored.offsets[1:]
+    for (position, end), end_offset, crc in zip(pairwise(stored.positions), end_offsets, stored.crcs, strict=True):
+        size = end - position
+        if crc == NO_CRC or end > file.size:
             continue
         data = file.read(position, size)
         if google_crc32c.value(data) == crc:
             base_offset, epoch = _PLACE.unpack_from(data)
-            yield Block(base_offset, Offset(stored.offsets[index + 1]), epoch, position, size, crc)
+            yield Block(base_offset, Offset(end_offset), epoch, position, size, crc)
