@@ -22,11 +22,13 @@ from itertools import pairwise
 import google_crc32c
 import msgspec
 
+from yakt.batch import RecordBatch
 from yakt.ids import Epoch, Offset
 from yakt.storage import format as fmt
 from yakt.storage.derived_file import DerivedFile
 from yakt.storage.disk import FailStopDisk, File
-from yakt.storage.segments import NO_CRC, SegmentedLog
+from yakt.storage.segments import NO_CRC, Segment, SegmentedLog
+from yakt.wire.no_ops import BatchOrRun, NoOpRun
 
 _FIRST_CRC = zlib.crc32(f"yakt.checked 1 {sys.byteorder}".encode())
 """A release that refuses batches which this one accepts must raise the version."""
@@ -116,3 +118,55 @@ def unchanged_blocks(stored: StoredBlocks, file: File) -> Iterator[Block]:
         if google_crc32c.value(data) == crc:
             base_offset, epoch = _PLACE.unpack_from(data)
             yield Block(base_offset, Offset(end_offset), epoch, position, size, crc)
+
+
+class BlockBuilder:
+    """Adds the batches that a start has checked to the blocks of their segment.
+
+    The batches must be read through this object, which keeps the bytes of the last read. So one call computes the CRC
+    of many batches, from the very bytes that were checked. A call for each batch makes such a start a quarter slower.
+    """
+
+    def __init__(self, file: File, segment: Segment) -> None:
+        self.path = file.path
+        self.size = file.size
+        self._file = file
+        self._segment = segment
+        self._data = b""
+        self._data_position = 0
+        self._first: RecordBatch | None = None
+        """The first of the data batches in the bytes `[_start, _end)` of the file, which are in no block yet."""
+        self._start = 0
+        self._end = 0
+        self._next_block_position = 0
+
+    def read(self, position: int, count: int) -> bytes:
+        """As `File.read`."""
+        self.flush()
+        self._data = self._file.read(position, count)
+        self._data_position = position
+        return self._data
+
+    def note(self, batch: BatchOrRun, position: int) -> int:
+        """Add the next batch, which is valid, and came from the last read. Returns the position of its end."""
+        if isinstance(batch, NoOpRun):
+            self.flush()
+            self._segment.note_run(batch, position)
+        elif batch.control:
+            self.flush()
+            self._segment.begin_block(batch.base_offset, position)
+        elif self._first is None or position >= self._next_block_position:
+            # A start accepts a new epoch only in a control batch, so all waiting batches have the epoch of the first.
+            self.flush()
+            self._first = batch
+            self._start = position
+            self._next_block_position = position + self._segment.room_in_block(batch.leader_epoch, position)
+        self._end = position + batch.size
+        return self._end
+
+    def flush(self) -> None:
+        """Hand the waiting data batches to the segment."""
+        if self._first is not None:
+            data = self._data[self._start - self._data_position : self._end - self._data_position]
+            self._segment.note_data(self._first.base_offset, self._first.leader_epoch, self._start, data)
+            self._first = None

@@ -74,13 +74,17 @@ class Segment:
         else:
             self._crcs[-1] = google_crc32c.extend(self._crcs[-1], data)
 
+    def room_in_block(self, epoch: Epoch, position: int) -> int:
+        """Data batches that start within so many bytes of the one at `position` belong to the same block."""
+        room = self._positions[-1] + INDEX_STEP - position if epoch == self._open_epoch else 0
+        return room if room > 0 else INDEX_STEP
+
     def note_run(self, run: NoOpRun, position: int) -> None:
         """A run of NoOps starts here. The blocks are the same as if each of its batches were noted."""
         index = 0
         while index < run.count:
             at = index * no_ops.SIZE
-            room = self._positions[-1] + INDEX_STEP - (position + at) if run.leader_epoch == self._open_epoch else 0
-            count = ceil((room if room > 0 else INDEX_STEP) / no_ops.SIZE)
+            count = ceil(self.room_in_block(run.leader_epoch, position + at) / no_ops.SIZE)
             data = run.data[at : at + count * no_ops.SIZE]
             self.note_data(Offset(run.base_offset + index), run.leader_epoch, position + at, data)
             index += count
