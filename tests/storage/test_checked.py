@@ -27,6 +27,7 @@ LOG = [*epoch_batches(0, 1, [2] * 20), *idle(41, 1, 60), *epoch_batches(101, 2, 
 def several_blocks_and_runs_in_a_segment(monkeypatch):
     monkeypatch.setattr("yakt.storage.segments.INDEX_STEP", 300)
     monkeypatch.setattr("yakt.wire.no_ops.COUNT_MIN", 2)
+    monkeypatch.setattr("yakt.wire.no_ops.READ_BYTES", 500)
 
 
 def node_with(contents, node_id=1):
