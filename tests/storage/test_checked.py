@@ -18,6 +18,7 @@ from yakt.errors import DamagedDirectoryError, StorageError
 from yakt.storage import format as fmt
 from yakt.storage import recovery
 from yakt.storage.disk import Space
+from yakt.storage.store import open_store
 from yakt.wire import batch as wire
 
 LOG = [*epoch_batches(0, 1, [2] * 20), *idle(41, 1, 60), *epoch_batches(101, 2, []), *idle(102, 2, 60)]
@@ -278,3 +279,15 @@ def test_the_file_is_as_in_the_specification():
     store.close()
     page = Path(fmt.__file__).with_name("FORMAT.md").read_text()
     assert node.disk.content(fmt.CHECKED).hex(" ") in " ".join(page.split())
+
+
+def test_a_link_to_nowhere_in_place_of_the_file_does_not_end_a_start(tmp_path):
+    def start():
+        open_store(tmp_path / "data", "MkU3OEVBNTcwNTJENDM2Qk", 1, lambda: b"x" * 16, voters=[1]).close()
+
+    start()
+    file = tmp_path / "data" / fmt.CHECKED
+    file.unlink()
+    file.symlink_to(tmp_path / "gone")
+    start()
+    assert (file.is_symlink(), file.stat().st_mode & 0o777) == (False, 0o600)

@@ -69,7 +69,7 @@ def tidy(disk: FailStopDisk) -> list[str]:
         if fmt.is_own_file(name):
             if name.endswith(fmt.TEMPORARY):
                 disk.unlink(name)
-            else:
+            elif name != fmt.CHECKED:  # Each start replaces that file, and no fault of it may end the start.
                 modes[name] = 0o600
         elif name == fmt.CLEAN_SHUTDOWN:
             disk.unlink(name)
