@@ -5,7 +5,8 @@ from itertools import chain, cycle, islice
 import pytest
 
 from tests.lab.broker.cleaned_scene import CleanedScene
-from tests.lab.broker.records import batch
+from tests.lab.broker.records import batch, keyed
+from yakt.lab.broker.batches import read_batch
 
 MEMORY = 100_000
 VALUE = bytes(300)
@@ -67,3 +68,33 @@ async def test_a_compacted_topic_is_spared_although_smaller_topics_use_half_of_t
     for number in range(150):
         await fill(scene, scene.add_topic(f"later{number}"), 1)
     assert scene.visible() == list(range(30))
+
+
+async def put(scene, partition, record):
+    partition.append(read_batch(keyed(record), 2**20), needs_isr=False, now_ms=scene.now_ms)
+    await scene.cleaner.make_room()
+
+
+async def test_small_and_compacted_topics_keep_their_records_when_both_use_their_share():
+    scene = limited_scene()
+    await fill(scene, [scene.partition], 3)
+    for number in range(8):
+        await fill(scene, scene.add_topic(f"small{number}"), 5)
+    [compacted] = scene.add_topic("compacted", is_compacted=True)
+    while scene.memory.used_by([compacted.log]) < 0.48 * MEMORY:
+        await put(scene, compacted, f"{compacted.log.end_offset}=1")
+
+    await fill(scene, scene.add_topic("large"), 50)
+    assert (scene.visible(), compacted.log.start_offset) == ([0, 1, 2], 0)
+
+
+async def test_the_old_values_of_a_small_compacted_topic_cost_another_no_current_ones():
+    scene = limited_scene(is_compacted=True)
+    for key in range(50):
+        scene.write(f"{key}=1")
+    [updated] = scene.add_topic("updated", is_compacted=True)
+    for value in range(40):
+        await put(scene, updated, f"k={value}")
+
+    await fill(scene, scene.add_topic("large"), 100)
+    assert len(scene.visible()) == 50

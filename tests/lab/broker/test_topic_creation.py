@@ -5,8 +5,11 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from yakt.image.image import MetadataImage
+from yakt.kafka.messages.replicas import MetadataRequest
 from yakt.lab.broker.config import BrokerConfig
-from yakt.lab.broker.handlers.metadata import create_missing, is_hidden
+from yakt.lab.broker.handlers.metadata import create_missing, is_hidden, metadata
+from yakt.metadata.records import TopicRecord
 
 
 @pytest.mark.parametrize(
@@ -33,3 +36,16 @@ async def test_a_topic_is_hidden_during_its_creation_and_for_50_ms(is_strict, is
         await trio.sleep(passed_s)
         hidden.append(is_hidden("t", call()))
     assert hidden == expected
+
+
+@pytest.mark.parametrize(("received_at", "listed"), [(0.0, []), (0.05, [("new", 0)])])
+async def test_a_list_of_all_topics_has_no_error_for_a_hidden_topic(received_at, listed):
+    image = MetadataImage()
+    image.replay(0, 1, 0, [TopicRecord("new", b"a" * 16)])
+    call = SimpleNamespace(
+        image=image, version=12, broker_id=11, topic_failures={}, client=SimpleNamespace(received_at=received_at),
+        may=lambda *_: True, denial=lambda *_: 0, endpoints=lambda _: [],
+        shared=SimpleNamespace(hidden_until={"new": 0.05}, cluster_id="c"),
+    )  # fmt: skip
+    response = await metadata(MetadataRequest(None, False), call)
+    assert [(topic.name, topic.error_code) for topic in response.topics] == listed

@@ -175,7 +175,11 @@ class Cleaner:
     async def _compact_urgently(self, goal: int) -> bool:
         """Give each log one round, until only `goal` bytes are in use. Returns whether any log needed one."""
         logs = self._logs_to_compact_urgently()
-        spared = self._logs_of_small_topics() if logs else set()
+        memory = self._replicas.memory
+
+        # Beyond their share, compacted topics would lose current values. Then even the small ones are compacted early.
+        fits = memory.used_by(log for _, log in logs) <= memory.limit * SPARED_SHARE
+        spared = self._logs_of_small_topics() if logs and fits else set()
         has_worked = False
         for partition, log in logs:
             if self._replicas.memory.used <= goal:
@@ -193,7 +197,9 @@ class Cleaner:
         compacted = {log for partition, _ in self._logs_to_compact_urgently() for log in partition.logs.values()}
         if memory.used_by(compacted) <= memory.limit * SPARED_SHARE:
             spared |= compacted
-        memory.make_room(goal, spared)
+
+        # Both shares together can exceed the goal.
+        memory.make_room(max(goal, memory.used_by(spared)), spared)
 
         what = f"the records have filled their {memory.limit / 2**20:g} MiB of memory"
         advice = "to keep them, raise memory= (--simulated-memory)"

@@ -74,7 +74,7 @@ async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataRe
     asked = list(dict.fromkeys(request.topics or ()))
     refused: dict[str, int] = {}
     if request.topics is None or (call.version == 0 and not asked):
-        asked = [wire.MetadataRequestTopic(name=name) for name in _visible_topics(call)]
+        asked = [wire.MetadataRequestTopic(name=name) for name in _visible_topics(call) if not is_hidden(name, call)]
     elif (
         request.allow_auto_topic_creation and call.shared.config.is_on("auto.create.topics.enable") and not call.failure
     ):
