@@ -137,6 +137,7 @@ def test_a_start_extends_its_timeout_only_when_it_makes_progress(tmp_path: Path)
     address, file = str(tmp_path / "n"), tmp_path / "node1.toml"
     [config] = dev_configs(tmp_path, nodes=1, base_port=0)
     write_aged([config], 0.01, partitions=1)
+    (config.node.data / "yakt.checked").unlink()  # With that file, the start would check few batches one by one.
     file.write_text(format_config(config))
     command = [sys.executable, "-c", _SLOW_START, "serve", file]
     environment = {**os.environ, "NOTIFY_SOCKET": address}
