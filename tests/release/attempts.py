@@ -1,10 +1,10 @@
 """Runs one part, and keeps what has become of it.
 
-Each attempt has a directory named NUMBER-PART-COMMIT, with pytest's `log`, its `failures` if there were any, and the
-`result.json` of a run that has ended. An attempt with neither of the last two was interrupted, and does not count.
+Each attempt has a directory named NUMBER-PART-COMMIT, which git ignores. It has pytest's `log`, its `failures` if there
+were any, and the empty file `kept` once the result is in the file of results. An attempt with neither of the last two
+was interrupted, and does not count.
 """
 
-import json
 import os
 import re
 import signal
@@ -14,6 +14,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from tests.release import results_file
 from tests.release.results import Result
 
 DIRECTORY = Path(".tested")
@@ -23,23 +24,27 @@ _TEARDOWN_S = 120
 
 
 def read_results():
-    results = []
+    return [*results_file.read(Result), *_interrupted_failures().values()]
+
+
+def keep_interrupted_failures():
+    """Write the failures of interrupted attempts to the file of results, so that they stand in a clone too."""
+    for directory, result in _interrupted_failures().items():
+        _keep(directory, result)
+
+
+def _interrupted_failures():
+    results = {}
     for attempt in _attempts():
         _, part, commit = attempt.name.split("-")
-        if (attempt / "result.json").exists():
-            results.append(Result(**json.loads((attempt / "result.json").read_text())))
-        elif (attempt / "failures").exists():
-            results.append(Result(part, commit, False, 0, "interrupted after a failure"))
+        if (attempt / "failures").exists() and not (attempt / "kept").exists():
+            results[attempt] = Result(part, commit, False, 0, "interrupted after a failure")
     return results
 
 
-def request(part, commit):
-    """Note that the user has named a part. Its results on earlier commits no longer count, even if it never starts."""
-    (DIRECTORY / f"requested-{part}-{commit}").touch()
-
-
-def read_requests():
-    return {tuple(path.name.split("-")[1:]) for path in DIRECTORY.glob("requested-*-*")}
+def _keep(directory, result):
+    results_file.append(result)
+    (directory / "kept").touch()
 
 
 def _attempts():
@@ -48,7 +53,7 @@ def _attempts():
 
 class Attempt:
     def __init__(self, part, commit):
-        self._part = part
+        self.part = part
         self._commit = commit
         numbers = [int(attempt.name.partition("-")[0]) for attempt in _attempts()]
         self.directory = DIRECTORY / f"{max(numbers, default=0) + 1:04}-{part}-{commit}"
@@ -74,14 +79,10 @@ class Attempt:
             raise
 
         has_run_tests = re.match(r"\d+ passed", summary) is not None
-        return Result(self._part, self._commit, has_passed and has_run_tests, round(time.monotonic() - began), summary)
+        return Result(self.part, self._commit, has_passed and has_run_tests, round(time.monotonic() - began), summary)
 
     def keep(self, result):
-        unfinished = self.directory / "result.new"
-        with unfinished.open("w") as file:
-            print(json.dumps(result._asdict()), file=file, flush=True)
-            os.fsync(file.fileno())
-        unfinished.replace(self.directory / "result.json")
+        _keep(self.directory, result)
 
     def _start(self, lock):
         # The user's options could deselect tests. With CI=true, a commit always gets the same seeds.
@@ -90,7 +91,7 @@ class Attempt:
         options = ["-v", "--color=no", "-p", "tests.release.failure_file", f"--failure-file={self._failures}"]
         with (self.directory / "log").open("w") as log:
             return subprocess.Popen(
-                [sys.executable, "-m", "pytest", *options, "--before-release", self._part],
+                [sys.executable, "-m", "pytest", *options, "--before-release", self.part],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

@@ -11,11 +11,22 @@ class Result(NamedTuple):
     summary: str
 
 
-class Results:
-    """The results on `commits`, in the order of their runs. The commits start with the newest, which is to be released.
+class Request(NamedTuple):
+    """The user has named a part on this commit, so its results on earlier commits no longer count."""
 
-    `requests` has the pairs of a part and a commit on which the user has asked for that part.
-    """
+    part: str
+    commit: str
+
+
+class Since(NamedTuple):
+    """The user has decided that the results from the commit `first` on count for `commit`, but for no later commit."""
+
+    first: str
+    commit: str
+
+
+class Results:
+    """The results on `commits`, in the order of their runs. The commits start with the newest, the one to release."""
 
     def __init__(self, results, requests, commits):
         self._commits = commits
@@ -29,7 +40,7 @@ class Results:
         if not runs:
             return []
         later_commits = self._commits[: self._commits.index(runs[-1].commit)]
-        if any((part, commit) in self._requests for commit in later_commits):
+        if any(Request(part, commit) in self._requests for commit in later_commits):
             return []
         return runs
 
