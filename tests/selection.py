@@ -200,7 +200,14 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     mark_slow_variants(items)
     if config.option.before_release is not None:
         parts = {*(config.option.before_release or PARTS), None}
-        items[:] = [one for one in items if one.get_closest_marker("before_release") and part_of(one.nodeid) in parts]
+        items[:] = [item for item in items if part_of(item.nodeid) in parts and _runs_before_release(item)]
+
+
+def _runs_before_release(item: pytest.Item) -> bool:
+    marker = item.get_closest_marker("before_release")
+    if marker is None:
+        return False
+    return "only_if" not in marker.kwargs or marker.kwargs["only_if"]()
 
 
 @pytest.hookimpl(tryfirst=True)

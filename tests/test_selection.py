@@ -3,6 +3,7 @@
 import getpass
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 
 from tests.parts import PARTS
 from tests.selection import WORKERS_FOR_ALL
+from tests.support.releases import have_changed
 from tests.testing.child_pytest import run_pytest
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -176,3 +178,34 @@ def test_a_full_run_charges_a_file_with_its_processes_and_ends_with_the_closing_
     assert int(cpu_s) >= 2
     assert "The fixed computation took" in output
     assert "2 passed" in output.splitlines()[-1]
+
+
+CONDITIONAL = """
+import pytest
+
+@pytest.mark.before_release(only_if=lambda: True)
+def test_changed(): pass
+
+@pytest.mark.before_release(only_if=lambda: False)
+def test_unchanged(): assert False
+"""
+
+
+def test_a_release_leaves_out_a_test_whose_condition_is_false(tmp_path):
+    done = run_suite(tmp_path, ["--before-release", "nodes", "-n0"], source=CONDITIONAL)
+    assert (done.returncode, re.findall(r"::test_(\w+)", done.stdout)) == (0, ["changed"]), done.stdout
+
+
+@pytest.mark.external
+def test_files_count_as_changed_unless_git_knows_that_they_are_not(tmp_path):
+    if shutil.which("git") is None:
+        pytest.skip("git is not installed")
+    for name in ("same", "edited"):
+        (tmp_path / name).write_text("released")
+    git = ["git", "-C", tmp_path, "-c", "user.name=test", "-c", "user.email=test@example.com"]
+    for words in ("init -q", "add .", "-c commit.gpgsign=false commit -qm release"):
+        subprocess.run([*git, *words.split()], check=True)
+    (tmp_path / "edited").write_text("edited")
+    assert not have_changed(["same"], "HEAD", tmp_path)
+    assert have_changed(["same", "edited"], "HEAD", tmp_path)
+    assert have_changed(["same"], "unknown-commit", tmp_path)

@@ -14,10 +14,22 @@ from tests.bench.degraded.network import missing_requirement
 from tests.faults.__main__ import main, read_history
 from tests.faults.history import COMMIT, LEDGER
 from tests.support.polling import HANGS_S, eventually
-from tests.support.releases import SOURCES
+from tests.support.releases import SOURCES, have_changed
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.external]
 COMMAND = (sys.executable, "-m", "tests.faults")
+HARNESS = (
+    "tests/faults",
+    "tests/bench/crashes",
+    "tests/bench/degraded",
+    "tests/bench/distance",
+    "tests/kafka/lab",
+    ":!*.md",
+    ":!*/test_*.py",
+    ":!tests/kafka/lab/download.py",
+)
+checks_the_harness = pytest.mark.before_release(only_if=lambda: have_changed(HARNESS))
+"""These tests run only an earlier release or Kafka's controllers, so no change of YAKt can affect them."""
 
 
 @pytest.fixture
@@ -54,12 +66,12 @@ def test_a_cluster_survives_an_unreachable_broker_while_its_active_controller_ca
     assert committed[0] == next(value for partition, value in history.records[LEDGER] if partition == 0)
 
 
-@pytest.mark.before_release
+@checks_the_harness
 def test_the_same_seed_finds_that_an_earlier_release_overlooks_an_unreachable_broker(report):
     assert "although it could have" in report("--seed 32 --minutes 3 --commit 561dbd75")
 
 
-@pytest.mark.before_release
+@checks_the_harness
 def test_hanging_syncs_get_healthy_brokers_fenced_on_an_earlier_release(report):
     """Brokers stay with the old controller only if it still answers them, so its sync must hang in a worker thread.
 
@@ -73,7 +85,7 @@ def test_hanging_syncs_get_healthy_brokers_fenced_on_an_earlier_release(report):
     assert "violation: the healthy broker" in report("--commit 561dbd75", ";".join(steps))
 
 
-@pytest.mark.before_release
+@checks_the_harness
 def test_a_restarted_broker_revives_deleted_configs_on_an_earlier_release(report):
     text = report("--elect --commit b0a3df48", "15 1 restart 11")
     assert "broker 11 says, unlike the log, that topic again" in text
@@ -85,7 +97,7 @@ def test_unclean_elections_lose_records(report):
     assert "records of java with acks=all are lost" in text
 
 
-@pytest.mark.before_release
+@checks_the_harness
 def test_restarted_brokers_double_the_retries_of_java_on_kafkas_controllers_too(report):
     """The hanging follower keeps several batches unanswered, and the cuts hold their retries back."""
     restarts = (f"13 15 cut {one} clients; 14 1 restart {one}" for one in (12, 13, 14))
