@@ -1,5 +1,7 @@
 """Downloads the jars that the tests need, before any test waits for them: `python -m tests.kafka.lab.download`."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.registry import find_registry
 from tests.kafka.lab.releases import OLDEST_KRAFT
@@ -7,10 +9,21 @@ from tests.kafka.lab.streams import find_streams
 from tests.kafka.suite.jars import find_jars
 from yakt.lab.dev.releases import DEFAULT, TRIED, cached_release, find_release
 
+
+def prepare_all():
+    """Build the archives of two releases at a time, while the downloads go on.
+
+    The downloads themselves run in turn, because Maven does not lock the files of its local repository.
+    """
+    with ThreadPoolExecutor(2) as pool:
+        archives = [pool.submit(with_class_data, find_release(version, print)) for version in TRIED]
+        archives.append(pool.submit(with_class_data, cached_release(OLDEST_KRAFT, print)))
+        find_streams(find_release(DEFAULT, print))
+        find_registry()
+        find_jars(DEFAULT)
+        for archive in archives:
+            archive.result()
+
+
 if __name__ == "__main__":
-    for version in TRIED:
-        with_class_data(find_release(version, print))
-    with_class_data(cached_release(OLDEST_KRAFT, print))
-    find_streams(find_release(DEFAULT, print))
-    find_registry()
-    find_jars(DEFAULT)
+    prepare_all()
