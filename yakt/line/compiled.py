@@ -253,9 +253,9 @@ class _LineReaderSource:
             self._add_to_default_timeout(1, str(self.spec.works_ms))
         self._line(1, f"options = {self._name('options', DEFAULT_OPTIONS)}")
         self._line(1, "if is_common:")
-        self._replace(
-            "options", Options, {field.name: repr(field.default) for field in msgspec.structs.fields(Options)}
-        )
+        defaults = {field.name: repr(field.default) for field in msgspec.structs.fields(Options)}
+        defaults["timeout_ms"] = self._name("timeout", DEFAULT_OPTIONS.timeout_ms)  # Its type marks it as the default.
+        self._replace("options", Options, defaults)
         self._replace("origin", Origin, {field: f"origin.{field}" for field in Origin.__struct_fields__})
 
     def _add_to_default_timeout(self, indent: int, more_ms: str) -> None:

@@ -93,7 +93,8 @@ async def test_no_reader_decodes_the_no_ops_one_by_one(config, data, monkeypatch
     assert 0 < decoded.call_count < 450
 
 
-async def test_a_question_waits_for_its_answer_unless_it_has_a_timeout(data, monkeypatch, mock_clock):
+@pytest.mark.parametrize("options", ["", "read=local"])
+async def test_a_question_waits_for_its_answer_unless_it_has_a_timeout(options, data, monkeypatch, mock_clock):
     async def pause(_work):
         await trio.lowlevel.checkpoint()
 
@@ -102,7 +103,8 @@ async def test_a_question_waits_for_its_answer_unless_it_has_a_timeout(data, mon
     monkeypatch.setattr("yakt.budget.wait", pause)
     async with reading(data) as ask:
         assert (await ask("HISTORY topic/old timeout=1000")).code == "TIMEOUT"
-        assert (await ask("HISTORY topic/old")).rows[0].pairs["by"] == "day-0"
+        assert (await ask("HISTORY topic/old timeout=5000")).code == "TIMEOUT"
+        assert (await ask(f"HISTORY topic/old {options}")).rows[0].pairs["by"] == "day-0"
 
 
 async def test_a_long_question_shows_progress_and_removes_it_before_the_answer(data, monkeypatch, capsys):

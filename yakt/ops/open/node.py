@@ -41,9 +41,9 @@ class FilesView(LogView):
 
     @contextmanager
     def time_limit(self, options: Options) -> Iterator[trio.CancelScope]:
-        """Only a `timeout=` other than the default applies. Reading files always ends, and no retry would be faster."""
-        is_default = options.timeout_ms == Options().timeout_ms
-        with FileProgress() as progress, trio.move_on_after(inf if is_default else options.timeout_ms / 1000) as scope:
+        """The default timeout does not apply. Reading files always ends, and no retry would be faster."""
+        limit_s = inf if options.has_default_timeout else options.timeout_ms / 1000
+        with FileProgress() as progress, trio.move_on_after(limit_s) as scope:
             if self.shows_progress:
                 self.opened.store.on_read = progress.report
             yield scope
