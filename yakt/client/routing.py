@@ -97,7 +97,7 @@ class Attempts:
 
         A refusal that says `applied=no` speaks only for its own attempt, and an earlier one may have been lost.
         """
-        if self._refusal is not None and self._refusal.maybe >= self._is_in_doubt:
+        if self._refusal is not None and (self._refusal.maybe or not self._is_in_doubt):
             return self._refusal
         problems = "; ".join(f"{server}: {problem}" for server, problem in self._problems.items())
         if self._is_in_doubt:

@@ -133,7 +133,8 @@ class Rollout:
         if self.has_changed_servers:
             self._require_former_brokers(plan, first_quorum)
         plan = self._refreshed(plan)
-        for server in (*plan.switches, *plan.new_voters):
+        if unfinished := (*plan.switches, *plan.new_voters):
+            server = unfinished[0]
             raise StoppedError(f"{server}: it has stopped or changed since its turn", server)
         for broker in plan.brokers:
             self._progress.wait("it to reject the old key", partial(self._cluster.try_old_key, broker), broker)
