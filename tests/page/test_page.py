@@ -331,6 +331,16 @@ def test_a_question_that_gets_no_answer_is_asked_again(cluster: Nodes, show: Any
     expect(page.locator("#topics")).to_contain_text("No topic name contains “nosuch”")
 
 
+def test_the_page_does_not_say_that_there_are_no_problems_before_it_has_loaded_them(cluster, show):
+    page = show(cluster[0])
+    page.route(
+        "**/v1/lines", lambda route: route.abort() if "fenced=true" in route.request.post_data else route.continue_()
+    )
+    page.reload()
+    expect(page.locator("#verdict .more")).to_contain_text("Active controller")
+    expect(page.locator("#problems")).to_contain_text("Loading")
+
+
 def test_another_leader_and_a_node_that_comes_back(cluster: Nodes, show: Any) -> None:
     old = cluster.leader()
     other = next(node for node in cluster.all if node is not old)

@@ -105,6 +105,7 @@ export function problemsView(state) {
     say("deleted", "warn", `${many(summary.deleted_partitions, "partition")} deleted`, "Kafka clients cannot write to deleted partitions. The “Topics” section shows the affected topics.");
   if (state.throttled?.length && !state.moves.length && !summary.reassigning)
     say("throttle", "warn", `A replication throttle ${tense(state)} set without a reassignment`, throttleSentence(state.throttled), isNow && leftoverAdvice(state.throttled, canWrite(state)));
+  if (!list.length && !state.problems.fenced) return h("p", { class: "empty" }, "Loading…");
   if (!list.length && !others.length)
     return h("p", { class: "empty" }, sign("ok", isNow ? "This node sees no problems." : "The metadata showed no problems."));
   return [h("ul", { class: "problem-list", key: "list" }, list), others.length > 0 && partitionTable(others.slice(0, ROWS_MAX), "others", "Partitions with problems that are not caused by a failed broker")];
