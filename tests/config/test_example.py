@@ -1,24 +1,22 @@
-"""`yakt example-config`, and the files of conf/, which have the same text."""
+"""`yakt example-config`, and the files of conf/, which have the same effect."""
 
 import uuid
 from pathlib import Path
 
 import pytest
 
+from tests.support.example_config import full_example
 from yakt.cli import main
-from yakt.config.example import format_example
-from yakt.config.file import load_config
+from yakt.config.file import load_config, parse_config
 
 CONF = Path(__file__).parents[2] / "conf"
 
 
 @pytest.mark.parametrize("node", [1, 2, 3])
-def test_conf_is_made_from_the_example(node: int) -> None:
-    """To change a file in conf/, change yakt/config/example.toml, and write the expected text here to the file."""
-    file = CONF / f"node{node}.toml"
-    heading = f"Node {node} of the three-node cluster that `tools/yakt dev` runs on this machine."
-    text = format_example(node, 3, heading, "eWFrdC1kZW1vLWNsdXN0ZQ", Path("data"), Path("conf") / file.name)
-    assert file.read_text(encoding="utf-8") == text
+def test_a_file_of_conf_fits_on_a_screen_and_has_the_effect_of_the_full_example(node: int) -> None:
+    text = (CONF / f"node{node}.toml").read_text(encoding="utf-8")
+    assert len(text.splitlines()) <= 30
+    assert parse_config(text, "f") == parse_config(full_example(node), "f")
 
 
 @pytest.mark.parametrize("nodes", [1, 3, 5])
@@ -89,12 +87,19 @@ def test_no_file_is_overwritten(tmp_path: Path, capsys: pytest.CaptureFixture[st
     assert [file.name for file in tmp_path.iterdir()] == ["node2.toml"]
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        full_example(1).replace("default_partitions = 1", "default_partitions = 3"),
+        (CONF / "node1.toml").read_text(encoding="utf-8") + "[controller]\ndefault_partitions = 3\n",
+    ],
+    ids=["full", "short"],
+)
 def test_a_further_node_keeps_the_settings_and_gets_addresses_of_its_own(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     first = tmp_path / "node1.toml"
-    text = (CONF / "node1.toml").read_text(encoding="utf-8")
-    first.write_text(text.replace("default_partitions = 1", "default_partitions = 3"), encoding="utf-8")
+    first.write_text(text, encoding="utf-8")
     assert main(["example-config", str(tmp_path), "--join", str(first), "--id", "4"]) == 0
     assert "Then make it a voter:\n  yakt quorum add id=4\n" in capsys.readouterr().out
     one, four = load_config(first), load_config(tmp_path / "node4.toml")

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.config.samples import SMALL, TLS
+from tests.support.example_config import full_example
 from yakt.config.file import load_config, parse_config
 from yakt.config.settings import Config, Listener, LogConfig, QuorumConfig
 from yakt.errors import ConfigError
@@ -39,8 +40,8 @@ def test_the_configurations_in_conf(number: int) -> None:
     assert str(config.kafka.listen) == str(config.kafka.advertised) == f"127.0.0.1:740{number}"
 
 
-def test_conf_has_the_defaults() -> None:
-    written = load_config(CONF / "node1.toml")
+def test_the_full_example_has_the_defaults() -> None:
+    written = parse_config(full_example(1), "f")
     left_out = parse_config(SMALL, "f")
     assert (written.quorum, written.controller, written.log) == (left_out.quorum, left_out.controller, left_out.log)
     assert written.quorum == QuorumConfig(election_timeout_ms=300, fetch_timeout_ms=600, kraft_version=0)

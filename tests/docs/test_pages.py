@@ -28,10 +28,7 @@ PAGES = {
 }
 PORTS = [base + node for base in (7100, 7200, 7300, 7400) for node in (1, 2, 3)]
 PROGRAMS = {"nc": "netcat-openbsd", "curl": "curl", "kcat": "kcat", "java": "default-jdk-headless", "mvn": "maven"}
-PATIENCE = {
-    "election_timeout_ms = 300": "election_timeout_ms = 1500",
-    "fetch_timeout_ms = 600": "fetch_timeout_ms = 3000",
-}
+PATIENCE = "[quorum]\nelection_timeout_ms = 1500\nfetch_timeout_ms = 3000\n"
 """The disk of a busy machine can stall for a second. The leader would then be lost, and somebody's write with it."""
 DEV = Step("tools/yakt dev   # Ctrl-C ends it", ("From elsewhere: …",))
 
@@ -51,11 +48,7 @@ def checkout(tmp_path: Path) -> Path:
     shutil.copytree(ROOT, copy, ignore=shutil.ignore_patterns(".*", "data", "*.pyc.*", "*-pytest-*.pyc"))
     (copy / ".venv").symlink_to(ROOT / ".venv")
     for file in (copy / "conf").glob("*.toml"):
-        text = file.read_text(encoding="utf-8")
-        for setting, longer in PATIENCE.items():
-            assert setting in text
-            text = text.replace(setting, longer)
-        file.write_text(text, encoding="utf-8")
+        file.write_text(file.read_text(encoding="utf-8") + PATIENCE, encoding="utf-8")
     return copy
 
 

@@ -21,9 +21,7 @@ def command(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
     """`yakt dev` on free ports, with long timeouts for a busy machine."""
     conf = tmp_path_factory.mktemp("conf")
     for file in CONF.glob("node*.toml"):
-        text, count = re.subn(r"(?m)^fetch_timeout_ms = \d+", "fetch_timeout_ms = 4000", file.read_text())
-        assert count == 1
-        (conf / file.name).write_text(text)
+        (conf / file.name).write_text(file.read_text() + "[quorum]\nfetch_timeout_ms = 4000\n")
     run = f"""
 import sys
 from pathlib import Path

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.config.samples import SMALL
+from tests.support.example_config import full_example
 from yakt.cli import main
 
 CONF = Path(__file__).parents[3] / "conf"
@@ -24,7 +25,7 @@ def test_the_files_of_conf_are_one_cluster(capsys: pytest.CaptureFixture[str]) -
 def test_different_levels_of_kraft_version(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     files = [tmp_path / f"node{number}.toml" for number in (1, 2)]
     for number, file in enumerate(files, 1):
-        text = (CONF / f"node{number}.toml").read_text()
+        text = full_example(number)
         file.write_text(text.replace("kraft_version = 0", "kraft_version = 1") if number == 2 else text)
     assert main(["check-config", *map(str, files)]) == 5
     captured = capsys.readouterr()
@@ -33,7 +34,7 @@ def test_different_levels_of_kraft_version(tmp_path: Path, capsys: pytest.Captur
 
 
 def test_faults_of_one_file_and_contradictions_between_two(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    text = (CONF / "node1.toml").read_text()
+    text = full_example(1)
     files = [tmp_path / name for name in ("a.toml", "b.toml", "c.toml")]
     files[0].write_text(text)
     files[1].write_text(text.replace("127.0.0.1:7103", "127.0.0.1:7109"))
@@ -94,6 +95,6 @@ def test_a_new_cluster_that_lets_nobody_in(
 
 def test_a_monitoring_user_in_only_one_file_is_a_contradiction(tmp_path, capsys):
     second = tmp_path / "node2.toml"
-    second.write_text((CONF / "node2.toml").read_text().replace("# first_monitoring_user =", "first_monitoring_user ="))
+    second.write_text(full_example(2).replace("# first_monitoring_user =", "first_monitoring_user ="))
     assert main(["check-config", str(CONF / "node1.toml"), str(second)]) == 5
     assert "leads first: use one value @ $.access.first_monitoring_user" in capsys.readouterr().err
