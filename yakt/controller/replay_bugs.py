@@ -2,22 +2,30 @@
 
 Kafka collects many batches in one MetadataDelta, and applies them together. That is a *step* here. For a running broker
 it is one fetch, and at a start it is all the log since the broker's own snapshot. Four bugs make the result depend on
-where the steps end. docs/broker-state.md describes their effects.
+where the steps end. docs/leftovers.md describes their effects.
 
 1. A deleted topic keeps its configs, if its first config is in the step that deletes it (ConfigurationsDelta, Kafka 3.9
-   to 4.4). So each config is deleted by a record of its own too. A request with many deletions starts a step instead.
+   to 4.4). So each config is deleted by a record of its own too. A request for more than `FEW_DELETIONS_MAX`
+   topics starts a step instead.
 2. A starting broker applies the broker configs of its own snapshot, and keeps those of a resource that has none any
    more (DynamicBrokerConfig, Kafka 4.1 to 4.4). So its unfencing is followed by a deletion for each such resource.
+   That is a ConfigRecord without a value for `broker/` and for `broker/ID`, if that resource has no configs and may
+   have had some. Only the unfencing of a broker of Kafka 4 after its start gets these records. Brokers that are
+   unfenced together share the one for `broker/`.
 3. A ClearElrRecord for all topics makes the whole step fail, if that step has created and deleted a topic before
    (KAFKA-19497, before Kafka 4.2). So that record starts a step. Clearing the partitions one by one instead could
-   exceed the limit of an operation.
+   exceed the limit of an operation. With eligible leader replicas, a change of the cluster's min ISR has that record.
 4. A step that deletes a SCRAM user can lose its new users, unless an earlier user of that mechanism outlasts the step
    (ScramDelta, Kafka 3.9 to 4.4). So a step is started wherever there may be no such user.
+   That can be before the deletion of a SCRAM user, or before the creation of a mechanism's first user.
 
 Kafka starts a step at each transaction, so an empty one is put into the operation. Every metadata.version that YAKt
 supports has transactions. The deletions of configs follow as an operation of their own. Both are in the batch of the
 operation that needs them, so a failover keeps all or none. They are added after the decision, so policies, limits and
 dry runs do not see them.
+
+Histories, watches and diffs do not show these records. `LOG` and `yakt log` do, with the words of `REASON`. Earlier
+releases of YAKt and Kafka's controllers can replay them.
 """
 
 from collections.abc import Sequence

@@ -24,7 +24,7 @@ REMAINING = {
     "missing login after a snapshot": f"{_ALL_USERS_REPLACED} The next start locks them out.",
     "extra login after a snapshot": f"{_ALL_USERS_REPLACED} A second snapshot then cannot delete them.",
 }
-"""The differences that no record can prevent, with their reasons. docs/broker-state.md lists them too."""
+"""The differences that no record can prevent, with their reasons. docs/leftovers.md lists them too."""
 SHORT_LIVED = f"{CREATE} config.retention.ms=1000"
 BUGS = {
     "deleted_topic": ("topics", [SHORT_LIVED, DELETE, CREATE], "extra config"),
