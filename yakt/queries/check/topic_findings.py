@@ -93,7 +93,11 @@ class TopicFindings:
         return {default or facts.min_isr_in_file(broker) for broker in brokers} == {1}
 
     def _danger_of_default_min_isr(self) -> str | None:
-        """The warning, if storing a min ISR for the whole cluster can set off a bug of Kafka."""
+        """The warning, if storing a min ISR for the whole cluster can set off a bug of Kafka.
+
+        With eligible leader replicas on Kafka's own controllers, that bug is KAFKA-19497. If a topic was created and
+        deleted since a server's last snapshot, that server fails to load the metadata at its next start.
+        """
         facts = self._facts
         if not may_store_default(facts, MIN_INSYNC_REPLICAS):
             return NO_STORED_DEFAULTS

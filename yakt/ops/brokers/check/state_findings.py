@@ -2,6 +2,8 @@
 
 Nothing tells which side is right: most brokers can share a leftover, and so can a controller of Kafka's. The commands
 therefore set a value under which no server deletes more than it does now. Setting a config replaces its leftovers.
+If a broker's default is unknown, the commands set the retention to -1. No reassignment is printed while the finding
+lasts.
 """
 
 from collections import defaultdict

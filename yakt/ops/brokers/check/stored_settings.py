@@ -4,6 +4,13 @@ All servers replay the same log, so they must have the same stored configs, what
 break that rule (docs/leftovers.md). But healthy servers differ too, while a change is under way. So a first reading
 only yields suspects, which are then read `ROUNDS` times. Before each round, every server must have applied all that any
 of them had applied. A difference counts only if every server gives the same answer in every round.
+A broker that differs and does not catch up gives `state_unknown` instead.
+
+Each broker is asked for the stored configs of the topics that it hosts: `retention.ms`, `retention.bytes` and
+`cleanup.policy`, and where they have an effect, `min.compaction.lag.ms`, `delete.retention.ms` and
+`remote.storage.enable`. It is also asked for the stored defaults of all brokers. The answers are compared with one
+another, and with the active controller's. If the controller cannot be asked, one broker without a replica takes its
+place. Asking the controller needs Kafka 3.9 or later, and a login without SASL that the controller accepts.
 """
 
 from collections import defaultdict
