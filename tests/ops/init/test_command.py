@@ -348,4 +348,6 @@ def test_the_file_of_another_node_can_be_derived(cluster):
 @pytest.mark.parametrize(("release", "is_newer"), [("4.50", True), ("10.0.1", True), ("3.6", False), ("new", False)])
 def test_a_newer_kafka_is_advised_the_newest_levels(tmp_path, capsys, release, is_newer):
     assert main(["init", str(tmp_path / "c"), "--hosts", "n1", "--brokers", "b1", "--release-version", release]) == 1
-    assert ("Newer brokers should run at the levels of" in capsys.readouterr().err) == is_newer
+    error = capsys.readouterr().err
+    assert ("Newer brokers should run at the levels of" in error) == is_newer
+    assert ("YAKt is not tested with such brokers" in error) == is_newer

@@ -144,7 +144,7 @@ def check_release(text: str) -> None:
         if is_after_newest(text):
             problem += (
                 f". Newer brokers should run at the levels of {NEWEST_RELEASE}, so give {NEWEST_RELEASE} for them. "
-                "That has been tried only with a pretended broker"
+                "YAKt is not tested with such brokers"
             )
         raise refusal(problem) from None
     if release.metadata_version < METADATA_LEVEL:

@@ -4,6 +4,10 @@ An unfenced broker that does not answer has usually just been killed, and anothe
 address. A dead broker does not fetch the metadata log. A broker that was restarted at once does fetch, and does not
 listen yet, but its old session then ends. So a broker is reported only if it goes on fetching, stays unfenced for
 longer than a session, and still cannot be reached after that. A slow broker accepts connections, and is not reported.
+
+If a broker fetches the metadata log but is not found at its address, the command watches it for 11 seconds, which is
+longer than the default session timeout. A broker that is fenced or stops fetching in that time was merely killed or
+restarted, and gives `state_unknown` instead.
 """
 
 from collections.abc import Iterable, Mapping

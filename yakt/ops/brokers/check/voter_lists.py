@@ -6,7 +6,8 @@ voters from the log, and uses its list only to find a new leader. That list need
 that the quorum survives. The same holds for `controller.quorum.bootstrap.servers` in both kinds of quorum.
 
 A host can have several names, and one name can lead to several voters. So an address that merely differs from the
-quorum's is no evidence.
+quorum's is no evidence. Such an address is reported in two cases: it is the address of another voter, or the command
+cannot connect to it, although it can connect both to the voter and to the broker's entry for the active controller.
 """
 
 from collections.abc import Iterator, Mapping
