@@ -1,8 +1,10 @@
 """Shows the findings of CHECK to a person. This module needs no extra package, so every installation has it."""
 
+import re
 import textwrap
 
 from yakt.console.dialect import Dialect
+from yakt.console.output import MARKED_COMMAND
 from yakt.console.styled_output import StyledOutput
 from yakt.metadata.answers import Pairs, Value
 from yakt.metadata.printable import printable
@@ -45,7 +47,11 @@ def show_verdict(console: StyledOutput, pairs: Pairs) -> None:
 
 def _wrapped(console: StyledOutput, text: str) -> str:
     width = max(console.width, 40)  # No label is broken.
-    return textwrap.fill(printable(text), width, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+
+    # A command between backticks stays in one line, so that it can be pasted.
+    unbreakable = re.sub(MARKED_COMMAND, lambda command: command[0].replace(" ", "\0"), printable(text))
+    wrapped = textwrap.fill(unbreakable, width, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+    return wrapped.replace("\0", " ")
 
 
 def _texts(value: Value) -> list[str]:
