@@ -54,7 +54,7 @@ def read_command(words: Sequence[str], more: Mapping[str, str] | None = None) ->
     _check_user_of_quota(items, logins=len({value for flag, value in given if flag == "--user"}))
     for flag in dict.fromkeys(flag for flag, value in given if value != options[flag]):
         _warn(repetition_warning(flag))
-    items = [f"{PASSWORD}{json.dumps(_read_password())}" if item == PASSWORD else item for item in items]
+    items = [f"{PASSWORD}{json.dumps(_read_password(items))}" if item == PASSWORD else item for item in items]
     valued = {flag: value for flag, value in options.items() if flag not in FORMAT_OPTIONS}
     valued |= {flag: expand_home(valued[flag]) for flag in _FILE_FLAGS if flag in valued}
     return TypedCommand(line_of_arguments(items), valued, "--json" in options, "--raw" in options)
@@ -161,12 +161,14 @@ def needs_translation(items: Sequence[str]) -> bool:
     return False
 
 
-def _read_password() -> str:
+def _read_password(items: Sequence[str]) -> str:
     """Prompt for the password, or read it from standard input, to keep it out of shell history and process lists."""
     if sys.stdin.isatty():
         import getpass
 
-        return getpass.getpass("password: ")
+        # With --user, the question for the login's password comes second, and a person would answer that one first.
+        is_new = " ".join(items).upper().split()[:2] == ["SCRAM", "SET"]
+        return getpass.getpass("new password: " if is_new else "password: ")
 
     not_text = "the password on standard input is not text in UTF-8, but perhaps in UTF-16: save it as UTF-8"
     try:

@@ -17,7 +17,7 @@ _DETAILS = ("uuid", "directory", "changes", "request", "address", "topic_id")
 """Columns that are dropped, in this order, from a table that is too wide. A block shows them all."""
 _MORE_DETAILS: Mapping[str, Sequence[str]] = {
     "partition": ("partition_epoch", "leader_epoch", "last_known_elr", "elr"),
-    "broker": ("protocol", "epoch", "fenced"),
+    "broker": ("protocol", "epoch"),  # `fenced` stays, because procedures of the manual wait for it
     "topic": ("id",),
     "acl": ("id",),
 }
