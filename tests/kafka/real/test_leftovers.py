@@ -334,3 +334,47 @@ def cut_log(directory, end_offset):
                 kept_size = sum(batch.size for batch in single_batches(run) if batch.end_offset <= end_offset)
                 os.truncate(file.path, position + kept_size)
                 return
+
+
+async def test_a_broker_that_missed_a_deletion_keeps_a_stray_directory_until_it_is_removed(kafka_tools, tmp_path):
+    def directories_of(broker, topic):
+        return list(broker.data[0].glob(f"{topic}-0*"))
+
+    def wait_for_complete_isr():
+        eventually(lambda: len(scene.ask("TOPIC SHOW orders").rows[0].pairs["isr"]) == len(scene.brokers))
+
+    def scenario():
+        scene.start(*scene.nodes, *scene.brokers)
+        for name in "orders", "missed", "seen":
+            scene.create(name, {"retention.ms": "-1"})
+        scene.create("expiring")
+        scene.records.produce("orders", "missed", "seen", "expiring")
+        scene.ask("TOPIC DELETE seen")
+        eventually(lambda: all(list(broker.data[0].glob("seen-0.*-delete")) for broker in scene.brokers))
+        scene.stop(*scene.brokers)
+        scene.ask("TOPIC DELETE missed")
+
+        for broker in scene.brokers:
+            broker.more |= {"log.initial.task.delay.ms": "0", "log.segment.delete.delay.ms": "100"}
+            broker.more["log.retention.ms"] = "1"
+        scene.start(*scene.brokers)
+        eventually(lambda: not any(directories_of(broker, "seen") for broker in scene.brokers))
+        eventually(lambda: not any(has_first_record(broker, "expiring") for broker in scene.brokers))
+        scene.stop(*scene.brokers)
+        scene.start(*scene.brokers)
+
+        for broker in scene.brokers:
+            wait_for_complete_isr()
+            [stray] = directories_of(broker, "missed")
+            assert stray.name.endswith("-stray")
+            assert f"Loaded stray log: {stray}" in broker.log_path.read_text()
+            assert (stray / f"{0:020}.log").stat().st_size > 0
+            scene.stop(broker)
+            shutil.rmtree(stray)
+            scene.start(broker)
+            assert not directories_of(broker, "missed")
+        wait_for_complete_isr()
+        assert scene.records.read("orders") == scene.records.acknowledged["orders"]
+
+    async with open_scene(kafka_tools, tmp_path, 1, [NEWEST, OLDEST]) as scene:
+        await trio.to_thread.run_sync(scenario)
