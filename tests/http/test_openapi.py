@@ -54,7 +54,8 @@ def test_the_document_says_that_readyz_answers_in_plain_text() -> None:
 
 @pytest.mark.slow
 @pytest.mark.processes
-@pytest.mark.filterwarnings("default")
+# "default" overrides the filters of pyproject.toml, and so also the one for the sockets that kafka-python leaves behind.
+@pytest.mark.filterwarnings("default", r"ignore:unclosed <socket.* laddr=\('0\.0\.0\.0', \d+\)>:ResourceWarning")
 def test_answers_are_those_of_the_document(nodes: Nodes) -> None:
     schemathesis = pytest.importorskip("schemathesis", reason="schemathesis is not installed: no random requests")
     from schemathesis.checks import not_a_server_error
