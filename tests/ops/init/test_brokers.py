@@ -235,6 +235,13 @@ def test_hosts_without_commas_are_not_taken_for_a_rack(option):
     assert "separate the hosts by commas" in refused(f"{option} 'b4=a b5=b'")
 
 
+@pytest.mark.parametrize("rack", ["dc=fra;row=1", "dc=fra row=1"])
+def test_a_rack_of_keys_and_values_is_not_taken_for_hosts(rack):
+    assert "seems to include" not in yakt(f"init racks --hosts n1 --brokers 'b1={rack}' --release-version 4.2")
+    assert "seems to include" not in yakt(f"init racks --add-brokers 'b2={rack}'")
+    assert read_properties(Path("racks/b2/server.properties"))["broker.rack"] == rack
+
+
 def test_a_directory_with_hosts_in_a_rack_keeps_working_with_a_warning(monkeypatch):
     create = "init old --hosts n1 --brokers 'b1=a b2=b' --release-version 4.2"
     assert "separate the hosts by commas" in yakt(create, status=1)

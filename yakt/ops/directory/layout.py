@@ -206,8 +206,11 @@ def _parse_host(text: str) -> str:
 
 
 def includes_hosts(rack: str) -> bool:
-    """Whether a rack seems to be the rest of a list whose hosts are not separated by commas, as in `a b2=b b3=c`."""
-    return re.search(r"[\s;|、\uff0c][\w.:\[\]-]+ ?=", rack) is not None
+    """Whether a rack seems to be the rest of a list whose hosts are not separated by commas, as in `a b2=b b3=c`.
+
+    A rack such as `dc=fra;row=1` has a `=` before its first separator, and is meant as it is.
+    """
+    return re.match(r"[^=]*[\s;|、\uff0c][\w.:\[\]-]+ ?=", rack) is not None
 
 
 def refuse_joined_hosts(option: str, text: str) -> None:
