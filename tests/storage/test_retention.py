@@ -105,6 +105,23 @@ def test_the_log_between_two_snapshots_is_deleted_when_all_of_it_is_too_old():
     assert store.clean(NOW_MS + DAY_MS + HOUR_MS + 1) == ids[1]
 
 
+def test_a_reader_that_finishes_does_not_take_a_deleted_snapshot_from_a_slower_one():
+    _, store = started(retention_bytes=25_000)
+    [read] = add_snapshots(store, 1)
+    store.read_snapshot(read, 0, 1000)
+    store.read_snapshot(read, 0, 1 << 20)
+    add_snapshots(store, 4)
+    for later_ms in (0, 50, 100):
+        clean_fully(store, NOW_MS + later_ms)
+    assert read not in dict(store.snapshots)
+    assert store.read_snapshot(read, 1000, 1 << 20)
+
+    for later_ms in (150, 200):
+        clean_fully(store, NOW_MS + later_ms)
+    with pytest.raises(LookupError):
+        store.read_snapshot(read, 0, 1000)
+
+
 def test_a_downloaded_snapshot_stays_although_it_is_between_others():
     _, store = started()
     add_snapshots(store, 2)

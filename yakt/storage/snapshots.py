@@ -7,6 +7,7 @@ the name of a snapshot was complete once: if it is corrupt, it was changed later
 
 import contextlib
 import math
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
@@ -91,8 +92,8 @@ class SnapshotFiles:
         self._deleted: dict[OffsetAndEpoch, _Deleted] = {}
         self._served: dict[OffsetAndEpoch, File] = {}
         self._ranges: dict[OffsetAndEpoch, SnapshotRanges] = {}
-        self._partly_read: set[OffsetAndEpoch] = set()
-        """The snapshots whose last read has not reached their end."""
+        self._unfinished_downloads: Counter[OffsetAndEpoch] = Counter()
+        """For each snapshot, how many more readers have read its start than its end. Readers have no names here."""
         self._is_download_checked = False
         self._download: tuple[OffsetAndEpoch, File] | None = None
         for name in disk.list(fmt.LOG_DIRECTORY):
@@ -247,15 +248,16 @@ class SnapshotFiles:
         except Damage as damage:
             raise self.disk.corrupt(FileDamage(file.name, damage.reason, damage.position)) from None
 
-        if position + len(data) < file.size:
-            self._partly_read.add(snapshot_id)
-        else:
-            self._partly_read.discard(snapshot_id)
+        # A reader in the middle counts even if its start was not seen, as after a restart of this node.
+        downloads = self._unfinished_downloads[snapshot_id]
+        downloads = downloads + 1 if position == 0 else max(downloads, 1)
+        is_finished = position + len(data) >= file.size
+        self._unfinished_downloads[snapshot_id] = downloads - 1 if is_finished else downloads
         return data
 
     def _stop_serving(self, snapshot_id: OffsetAndEpoch) -> None:
         self._ranges.pop(snapshot_id, None)
-        self._partly_read.discard(snapshot_id)
+        self._unfinished_downloads.pop(snapshot_id, None)
         if (file := self._served.pop(snapshot_id, None)) is not None:
             file.close()
 
@@ -364,7 +366,7 @@ class SnapshotFiles:
             if deleted.was_read:
                 deleted.was_read = False
                 deleted.due_ms = now_ms + DELETE_DELAY_MS
-            elif now_ms >= deleted.due_ms or (excess_bytes > 0 and snapshot_id not in self._partly_read):
+            elif now_ms >= deleted.due_ms or (excess_bytes > 0 and not self._unfinished_downloads[snapshot_id]):
                 due.append(snapshot_id)
                 excess_bytes -= deleted.size
 
