@@ -85,6 +85,23 @@ def test_a_byte_order_mark_with_which_no_server_starts_is_that_of_an_editors_cop
     assert "log.retention.hours" not in read_by_broker()
 
 
+@pytest.mark.parametrize("data", [b"# see C:\\users\n" + SERVER.encode(), SERVER.encode() + b"# caf\xe9\n"])
+def test_no_comment_makes_an_editors_copy_unreadable(machine, data):
+    assert "Kafka ignores" not in translate(machine, b"\xef\xbb\xbf" + data)
+
+
+def test_a_byte_order_mark_before_a_security_setting_is_an_obstacle_with_two_ways_out(machine):
+    obstacle = "authorizer.class.name: a byte order mark hides this line"
+    assert obstacle in translate(machine, f"\ufeff{AUTHORIZER}{SERVER}")
+    assert obstacle in machine.check(5)
+
+    translate(machine, f"{AUTHORIZER}{SERVER}")
+    machine.check(0)
+    assert load_config(NODE).super_users == {"User:ANONYMOUS"}
+    translate(machine, f"\ufeff\n{SERVER}")
+    machine.check(0)
+
+
 def test_the_error_about_a_missing_property_names_its_ignored_line(machine):
     told = translate(machine, f"\xa0{SERVER}", status=1)
     assert "process.roles is missing" in told

@@ -15,12 +15,15 @@ from yakt.logfiles.leftovers import SnapshotCheck
 from yakt.logfiles.state import whole_state
 from yakt.net.address import Address
 from yakt.ops.command_config.jaas_file import shown_path, system_properties
-from yakt.ops.garbled_properties import parse_without_stray_secrets
+from yakt.ops.garbled_properties import logical_lines, parse_without_stray_secrets
 from yakt.ops.migration.combined import directory_beside
 from yakt.ops.migration.ignored_lines import split_off_ignored_lines
 from yakt.ops.migration.kafka_properties import Stored, Translation
 from yakt.storage import format as fmt
 from yakt.storage import properties
+
+_BYTE_ORDER_MARK = codecs.BOM_UTF8.decode("latin-1")
+"""As Java reads it."""
 
 
 @attrs.frozen
@@ -47,11 +50,25 @@ def _read_properties(file: Path, java: dict[str, str]) -> tuple[str, Translation
     text = properties.read_server_file(file)
     try:
         return translate(text)
-    except ConfigError:
-        if not text.startswith(codecs.BOM_UTF8.decode("latin-1")):
+    except (ConfigError, ValueError):
+        if not text.startswith(_BYTE_ORDER_MARK):
             raise
-    # The byte order mark may hide a property without which no server starts. The file is then an editor's copy.
-    return translate(text.encode("latin-1").decode("utf-8-sig"))
+
+    # The byte order mark may hide a comment or a property, so that no server starts. The file is then an editor's copy.
+    data = text.removeprefix(_BYTE_ORDER_MARK).encode("latin-1")
+    return translate(properties.PropertiesFile(file, data, is_unicode=True).as_utf_8())
+
+
+def _note_hidden_security_setting(text: str, translation: Translation) -> None:
+    """Only the operator knows whether the server's own file has the byte order mark, or only an editor's copy."""
+    if not text.startswith(_BYTE_ORDER_MARK) or not translation.is_controller:
+        return
+    _, first_line = next(iter(logical_lines(text.removeprefix(_BYTE_ORDER_MARK))), (1, ""))
+    for key in filter(translation.affects_security, parse_without_stray_secrets(first_line)):
+        translation.obstacles[key] = (
+            "a byte order mark hides this line from Kafka. If an editor has added the mark since the server's start, "
+            "the node would lack this setting: save the file without the mark. Otherwise, delete the line"
+        )
 
 
 def read_server(file: Path) -> KafkaServer:
@@ -74,6 +91,7 @@ def read_server(file: Path) -> KafkaServer:
         may_have_acls=image is None or len(image.acls) > 0,
     )
     translation.translate(stored)
+    _note_hidden_security_setting(text, translation)
     return KafkaServer(file, text, translation, stored, image, log_dirs, snapshot_check)
 
 
