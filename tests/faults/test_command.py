@@ -29,7 +29,7 @@ HARNESS = (
     ":!tests/kafka/lab/download.py",
 )
 checks_the_harness = pytest.mark.before_release(only_if=lambda: have_changed(HARNESS))
-"""These tests run only an earlier release or Kafka's controllers, so no change of YAKt can affect them."""
+"""These tests run only an earlier release or Kafka's controllers, so they check the harness, and not this release."""
 
 
 @pytest.fixture

@@ -1,10 +1,11 @@
 """Runs one part, and keeps what has become of it.
 
 Each attempt has a directory named NUMBER-PART-COMMIT, which git ignores. It has pytest's `log`, its `failures` if there
-were any, and the empty file `kept` once the result is in the file of results. An attempt with neither of the last two
-was interrupted, and does not count.
+were any, and the `result.json` of a run that has ended. An attempt with neither of the last two was interrupted, and
+does not count. A failure here counts even if the file of results lacks it, as after a `git checkout` of that file.
 """
 
+import json
 import os
 import re
 import signal
@@ -24,27 +25,28 @@ _TEARDOWN_S = 120
 
 
 def read_results():
-    return [*results_file.read(Result), *_interrupted_failures().values()]
+    return [*results_file.read(Result), *_missing_failures()]
 
 
-def keep_interrupted_failures():
-    """Write the failures of interrupted attempts to the file of results, so that they stand in a clone too."""
-    for directory, result in _interrupted_failures().items():
-        _keep(directory, result)
+def keep_missing_failures():
+    """Add the failures that only this checkout knows to the file of results, so that they stand in a clone too."""
+    for result in _missing_failures():
+        results_file.append(result)
 
 
-def _interrupted_failures():
-    results = {}
-    for attempt in _attempts():
-        _, part, commit = attempt.name.split("-")
-        if (attempt / "failures").exists() and not (attempt / "kept").exists():
-            results[attempt] = Result(part, commit, False, 0, "interrupted after a failure")
-    return results
+def _missing_failures():
+    kept = results_file.read(Result)
+    results = filter(None, map(_result_of, _attempts()))
+    return [result for result in results if not result.has_passed and result not in kept]
 
 
-def _keep(directory, result):
-    results_file.append(result)
-    (directory / "kept").touch()
+def _result_of(attempt):
+    _, part, commit = attempt.name.split("-")
+    if (attempt / "result.json").exists():
+        return Result(**json.loads((attempt / "result.json").read_text()))
+    if (attempt / "failures").exists():
+        return Result(part, commit, False, 0, "interrupted after a failure")
+    return None
 
 
 def _attempts():
@@ -82,7 +84,12 @@ class Attempt:
         return Result(self.part, self._commit, has_passed and has_run_tests, round(time.monotonic() - began), summary)
 
     def keep(self, result):
-        _keep(self.directory, result)
+        unfinished = self.directory / "result.new"
+        with unfinished.open("w") as file:
+            print(json.dumps(result._asdict()), file=file, flush=True)
+            os.fsync(file.fileno())
+        unfinished.replace(self.directory / "result.json")
+        results_file.append(result)
 
     def _start(self, lock):
         # The user's options could deselect tests. With CI=true, a commit always gets the same seeds.

@@ -33,11 +33,17 @@ class Results:
         self._head = commits[0]
         self._requests = requests
         self._results = [result for result in results if result.commit in commits]
+        self._last = {result.part: result for result in results}
 
     def of(self, part):
-        """The runs of a part. There are none while a request is newer than the last run."""
+        """The runs of a part. There are none while a request, or a failure on another commit, is newer than those."""
         runs = [result for result in self._results if result.part == part]
         if not runs:
+            return []
+
+        # After an amend or a rebase, the code on which the part has failed can be here under another commit.
+        last = self._last[part]
+        if not last.has_passed and last.commit not in self._commits:
             return []
         later_commits = self._commits[: self._commits.index(runs[-1].commit)]
         if any(Request(part, commit) in self._requests for commit in later_commits):
