@@ -54,7 +54,7 @@ def test_the_document_says_that_readyz_answers_in_plain_text() -> None:
 
 @pytest.mark.slow
 @pytest.mark.processes
-# "default" overrides the filters of pyproject.toml, and so also the one for the sockets that kafka-python leaves behind.
+# "default" overrides the filters of pyproject.toml, including the one for the sockets that kafka-python leaves behind.
 @pytest.mark.filterwarnings("default", r"ignore:unclosed <socket.* laddr=\('0\.0\.0\.0', \d+\)>:ResourceWarning")
 def test_answers_are_those_of_the_document(nodes: Nodes) -> None:
     schemathesis = pytest.importorskip("schemathesis", reason="schemathesis is not installed: no random requests")
