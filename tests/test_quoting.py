@@ -40,6 +40,7 @@ def read_back(words: str, directory: Path, shell: str = "sh") -> list[bytes]:
     return done.stdout.split(b"\0")[:-1]
 
 
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("shell", ["sh", "bash", "zsh"])
 def test_a_shell_reads_awkward_names_back(shell: str, tmp_path: Path) -> None:
     if shutil.which(shell) is None:

@@ -69,6 +69,7 @@ def test_a_node_that_joins_is_told_the_command(root: Issued, check: Check) -> No
     assert "QUORUM ADD id=3 address=n3.yakt.example:7101" in line
 
 
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("part", ["authorities", "certificate"])
 def test_an_indented_certificate_is_named_and_not_trusted_until_it_is_repaired(
     root: Issued, check: Check, part: str

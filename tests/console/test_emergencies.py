@@ -12,7 +12,7 @@ from tests.client.listening_node import HANGS_S
 from tests.http.nodes import open_nodes
 from tests.support import manual
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 LONG_HOST = "kafka-broker-0.kafka-headless.prod.svc.cluster.local"
 

@@ -146,6 +146,7 @@ class History:
         raise AssertionError("the broker is never unfenced")
 
 
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("version", [17, 18])
 @pytest.mark.parametrize("seed", seeds(quick=1, in_ci=10, total=150))
 async def test_a_broker_neither_acts_on_old_metadata_nor_gets_a_snapshot_on_top_of_its_state(

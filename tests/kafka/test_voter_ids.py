@@ -138,6 +138,7 @@ async def test_the_warning_ends_when_the_broker_has_another_id():
         assert await codes(nodes) == []
 
 
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("adviser", ["HEALTH", "the refusal"])
 async def test_a_lost_disk_can_be_replaced_after_the_broker_was_given_another_id_as_advised(adviser):
     async with dynamic_quorum() as nodes:
@@ -175,6 +176,7 @@ async def test_a_new_disk_a_reader_without_an_id_and_a_broker_by_hand_are_no_fal
         assert await codes(nodes) == ["voter_other_disk", "no_spare_voter"]
 
 
+@pytest.mark.slow_variants(quick=3)
 @pytest.mark.parametrize("is_leader_older", [False, True])
 @pytest.mark.parametrize("appear", [fetch_as, join])
 @pytest.mark.parametrize("command", ["REPLACE", "ENSURE", "ADD"])

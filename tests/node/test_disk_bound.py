@@ -43,6 +43,7 @@ def disk_bytes(snapshots):
     return sum(len(files.content(name)) for name in files.names())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_requests", [False, True], ids=["periodic snapshots", "backups without a pause"])
 async def test_lasting_writes_keep_the_files_within_the_bound_and_snapshots_are_still_written(
     snapshots, nursery, has_requests

@@ -56,6 +56,7 @@ async def test_a_refused_addition_after_the_removal_is_reported_and_can_be_repea
         assert (await ok(quorum, asked, f"QUORUM {command} id=3")).pairs["voters"] == [1, 2, 3]
 
 
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.usefixtures("autojump_clock")
 @pytest.mark.parametrize("lost", [1, 3], ids=["leader", "new disk"])
 @pytest.mark.parametrize("command", ["REPLACE", "ENSURE"])

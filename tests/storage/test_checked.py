@@ -155,7 +155,7 @@ class Life:
         self.store = self.node.open()
 
 
-@pytest.mark.slow_variants(quick=4)
+@pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("seed", range(24))
 def test_a_start_ends_in_the_same_state_or_error_with_any_file_as_without_one(seed):
     life, stranger = Life(seed), Life(-1 - seed)

@@ -214,6 +214,7 @@ def test_listeners_that_the_file_does_not_show_are_not_taken_for_missing(propert
     assert listeners.broker_listener(properties, "SSL").protocol == "SSL"
 
 
+@pytest.mark.slow
 def test_the_work_of_judging_logins_grows_only_linearly_with_the_brokers(goal, monkeypatch):
     attempts = []
     monkeypatch.setattr(listeners, "principal_of", lambda *_: attempts.append(1) or "User:all-brokers")
