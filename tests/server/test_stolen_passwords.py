@@ -141,7 +141,7 @@ async def test_the_administrators_stolen_password_opens_nothing_afterwards_and_t
             await node.wait_until("down")
             await start_nodes(scene.cluster, node.id)
             await scene.wait_for(f"yakt health --voter --server {node.line_address}", "OK ready=true")
-        assert not thiefs.is_connected
+        await until(lambda: not thiefs.is_connected)  # The stand-in notices a closed connection at its next heartbeat.
         assert f"id={THIEFS_ID} " in await scene.type("yakt broker list")
         await scene.type(f"yakt broker unregister {THIEFS_ID}")
         await trio.to_thread.run_sync(own.stop)
