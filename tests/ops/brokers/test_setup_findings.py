@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from tests.ops.brokers.descriptions import NOW_MS, described, quorum
 from tests.ops.brokers.inspections import findings
+from tests.support.loopback import refusing_address
 from yakt.image.effective_configs import ConfigSource, EffectiveConfig
 from yakt.kafka.client import KafkaError, UnreachedError
 from yakt.kafka.error_codes import ErrorCode
@@ -174,9 +175,8 @@ def test_other_names_and_changes_of_the_voters_are_no_false_alarm(key, value, sc
 
 
 async def test_an_address_counts_as_accepting_only_if_something_listens_there():
-    with socket.create_server(("127.0.0.1", 0)) as listening, socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        expected = {Address(*listening.getsockname()): True, Address(*closed.getsockname()): False}
+    with socket.create_server(("127.0.0.1", 0)) as listening, refusing_address() as closed:
+        expected = {Address(*listening.getsockname()): True, closed: False}
         assert await try_addresses(expected) == expected
 
 
