@@ -1,6 +1,7 @@
 """What a command that makes two changes answers if the second one fails. It never says `applied=no`."""
 
 import pytest
+import trio
 from msgspec.structs import replace
 
 from tests.kafka.harness import error_codes
@@ -67,6 +68,38 @@ async def test_a_node_that_is_lost_after_the_removal_leaves_the_outcome_open(com
         refusal = await refused(quorum, 2, f"QUORUM {command} id=3")
         assert quorum.node(2).driver.core.voter_ids == (1, 2)
         assert refusal.maybe
+
+
+@pytest.mark.usefixtures("autojump_clock")
+@pytest.mark.parametrize("command", ["REPLACE", "ENSURE"])
+async def test_a_follower_that_must_not_forward_names_the_leader_before_the_timeout(command):
+    """The Python clients send each write with `forward=false`, and then ask the leader that the refusal names."""
+    async with three_voters() as quorum:
+        await lose_disk(quorum)
+        began = trio.current_time()
+        refusal = await refused(quorum, 2, f"QUORUM {command} id=3 forward=false")
+        assert (refusal.code, refusal.maybe, refusal.details["leader"]) == ("NOT_LEADER", False, 1)
+        assert trio.current_time() - began < 1
+        assert (await ok(quorum, 1, f"QUORUM {command} id=3 forward=false")).pairs["voters"] == [1, 2, 3]
+
+
+@pytest.mark.usefixtures("autojump_clock")
+@pytest.mark.parametrize("forward", ["true", "false"])
+async def test_a_new_leader_after_the_removal_is_asked_only_if_forwarding_is_allowed(forward, monkeypatch):
+    add_voter = voter_replacement.add_voter
+
+    async def refuse_once(_node, _request):
+        monkeypatch.setattr(voter_replacement, "add_voter", add_voter)
+        return NotLeaderError(2)
+
+    async with three_voters() as quorum:
+        await lose_disk(quorum)
+        monkeypatch.setattr(voter_replacement, "add_voter", refuse_once)
+        line = f"QUORUM REPLACE id=3 forward={forward}"
+        if forward == "false":
+            refusal = await refused(quorum, 1, line)
+            assert (refusal.code, refusal.maybe) == ("NOT_LEADER", True)
+        assert (await ok(quorum, 1, line)).pairs["voters"] == [1, 2, 3]
 
 
 @pytest.mark.usefixtures("autojump_clock")

@@ -205,11 +205,14 @@ async def test_a_broker_with_the_id_of_a_follower_serves_and_is_reported(kafka_t
                 await processes.wait_serving([broker], WAIT_S)
                 health = (await client.ask("HEALTH")).pairs
                 assert (health["ready"], health["tolerates"], health["codes"]) == (True, 1, ["broker_has_voter_id"])
-                with pytest.raises(RefusedError, match="is taken by a broker"):
-                    await client.ask("QUORUM REPLACE", id=follower)
+                for config in configs:
+                    async with open_client(str(config.line.advertised)) as direct:
+                        with pytest.raises(RefusedError, match="is taken by a broker"):
+                            await direct.ask("QUORUM REPLACE", id=follower)
 
                 at_broker = ("--bootstrap-server", f"127.0.0.1:{port}", "--topic", "orders")
                 await trio.to_thread.run_sync(partial(tools, "console-producer", *at_broker, "--sync", stdin="x\n"))
                 assert (await trio.to_thread.run_sync(tools, "get-offsets", *at_broker)).strip() == "orders:0:1"
             finally:
                 processes.kill_all([broker])
+                await broker.wait_until("down")

@@ -21,7 +21,7 @@ from yakt.ids import ZERO_UUID, format_uuid, parse_uuid
 from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Result, Value
 from yakt.metadata.commands import AddVoter, RemoveVoter
-from yakt.metadata.request import Request
+from yakt.metadata.request import Options, Request
 from yakt.node.errors import timed_out
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.commands import leader_rows, wait_for_leader_s
@@ -81,7 +81,7 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
             result = await _step(node, request, voter, progress, since_ms=(trio.current_time() - began) * 1000)
             if isinstance(result, Answer):
                 return result
-            if result is not None and not may_pass(result):
+            if result is not None and not may_pass(result, request.options):
                 return errors.after_change(result, progress.change, "QUORUM SHOW") if progress.change else result
             if result is not None and result.maybe and not progress.change:
                 progress.change = f"voter {voter} may have been removed or added"
@@ -89,9 +89,11 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
     return timed_out(maybe=True, message=f"voter {voter} is not replaced yet; repeat the command to continue")
 
 
-def may_pass(refusal: RefusedError) -> bool:
+def may_pass(refusal: RefusedError, options: Options) -> bool:
     """Whether a refusal is temporary or its outcome unknown, so that the step should be tried again."""
-    return isinstance(refusal, NotLeaderError) or refusal.maybe or refusal.code in ("CHANGE_IN_PROGRESS", "NO_LEADER")
+    if isinstance(refusal, NotLeaderError):
+        return options.forward  # With `forward=false`, the client must ask the leader itself.
+    return refusal.maybe or refusal.code in ("CHANGE_IN_PROGRESS", "NO_LEADER")
 
 
 async def _step(node: LocalNode, request: Request, voter: int, progress: _Progress, since_ms: float) -> Result | None:

@@ -47,7 +47,7 @@ async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -
             return Answer({"offset": node.driver.loader.end_offset, "voters": voters, "changed": may_have_changed})
 
         may_come = result.code == "VOTER_NOT_READY" and not request.options.check
-        may_succeed = may_come or may_pass(result)
+        may_succeed = may_come or may_pass(result, request.options)
         has_time = trio.current_time() + PAUSE_S + 2 * ANSWER_S + node.majority_delay_s < deadline
         if not may_succeed or not has_time:
             break
