@@ -17,7 +17,7 @@ from yakt.metadata import errors
 from yakt.metadata.records import ControllerEndpoint, RegisterControllerRecord
 from yakt.node.observers import fetches
 from yakt.node.quorum.leader_log import LeaderLog
-from yakt.node.replica.broker_contacts import CLOSING_S
+from yakt.node.replica.broker_contacts import CLOSING_S, BrokerContacts
 from yakt.node.replica.refused_brokers import BROKERS_MAX
 from yakt.queries.joining import REPORT_S, SILENT_S, Fetcher
 
@@ -142,6 +142,26 @@ async def test_a_broker_that_fetches_from_the_next_leader_but_sends_it_no_heartb
         assert "broker_not_joining" in await codes(nodes), "it was already fenced at this leader's first fetch"
         await broker.follow(1, heartbeat_s=2)
         assert "broker_not_joining" not in await codes(nodes)
+
+
+async def test_a_node_that_leads_again_has_forgotten_the_fetchers_of_its_earlier_epoch():
+    async with quorum_and_broker() as (nodes, broker):
+        driver = nodes.servers[1].service.driver
+        first_epoch = driver.core.epoch
+        await broker.follow(1)
+        assert list(driver.broker_contacts.silent(first_epoch, dict)) == [11]
+
+        await ask(nodes, "QUORUM TRANSFER to=3")
+        await ask(nodes, "QUORUM TRANSFER to=1")
+        assert await codes(nodes) == []
+        assert driver.broker_contacts.silent(first_epoch, dict) == {}
+
+
+async def test_a_broker_that_fetches_before_the_new_leader_is_active_is_not_forgotten():
+    contacts = BrokerContacts(lambda: 0.0)
+    contacts.note_fetcher(11, Fetcher("10.0.0.9:1", (4, 1), 7, True), is_fenced=False)
+    contacts.note_activation(7)
+    assert list(contacts.silent(7, dict)) == [11]
 
 
 async def test_a_broker_whose_heartbeats_follow_a_failover_late_is_not_reported():

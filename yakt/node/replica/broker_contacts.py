@@ -54,8 +54,9 @@ class BrokerContacts:
         self._expiries: dict[int, _Expiries] = {}
         self._log_limiter = LogLimiter()
 
-    def note_activation(self) -> None:
-        """This node has become the active controller."""
+    def note_activation(self, epoch: Epoch) -> None:
+        """This node has become the active controller. Brokers can already have fetched in its epoch."""
+        self._silent = {broker_id: one for broker_id, one in self._silent.items() if one.fetcher.epoch == epoch}
         self._expiries.clear()
 
     def note_fetcher(self, broker_id: int, fetcher: Fetcher, *, is_fenced: bool) -> None:

@@ -625,7 +625,7 @@ class Driver:
             active = loader.activate(self.core.epoch, self.core.log_end_offset, self.environment.now(), now_ms)
             active.on_fault, active.on_refused_broker = self.faults.note, self.refused_brokers.note
             active.on_expiry = self.broker_contacts.note_expiry
-            self.broker_contacts.note_activation()
+            self.broker_contacts.note_activation(self.core.epoch)
             self._forget_former_voters()
             active.register_controllers(self._controllers.values(), self.environment.now(), now_ms)
             self.proposals.append_turn(active, now_ms)
