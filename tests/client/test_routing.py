@@ -3,12 +3,14 @@
 import pytest
 
 from yakt.client.replies import Reply
-from yakt.client.requests import ClientRequest
+from yakt.client.requests import ClientRequest, command_request
 from yakt.client.routing import PAUSE_MIN_S, Attempts
 from yakt.client.servers import Routing
 from yakt.errors import NotLeaderError, NotReachedError, RefusedError
 from yakt.ids import NodeId
+from yakt.line.replies import error_of, error_pairs
 from yakt.net.address import Address
+from yakt.node.errors import partly_committed
 
 A, B, C, ELSEWHERE = (Address(host, 7201) for host in ("a", "b", "c", "elsewhere"))
 WRITE = ClientRequest("TOPIC DELETE x request=r", True, is_for_leader=True, is_repeatable=True, answer_s=6.0)
@@ -112,6 +114,38 @@ def test_a_refusal_after_a_lost_attempt_is_reported_as_maybe_applied() -> None:
     failure = attempts.failure()
     assert isinstance(failure, RefusedError)
     assert (failure.code, failure.maybe) == ("TIMEOUT", True)
+
+
+def test_a_command_of_which_a_failover_has_kept_a_part_is_repeated():
+    routing = Routing([A, B])
+    attempts = Attempts(WRITE, routing)
+    attempts.sent(A)
+    assert attempts.answered(A, error_of("NOT_LEADER", error_pairs(partly_committed(2)))) is None
+    assert routing.in_turn() == [B, A]
+    assert attempts.failure().maybe
+
+
+@pytest.mark.parametrize(
+    ("command", "keys", "maybe"),
+    [
+        ("QUORUM REPLACE", {}, True),
+        ("QUORUM ENSURE", {}, True),
+        ("BROKER FENCE", {}, True),
+        ("QUORUM REPLACE", {"check": True}, False),
+        ("TOPIC DELETE", {}, False),
+    ],
+)
+def test_a_final_refusal_does_not_deny_the_first_changes_of_a_lost_attempt(command, keys, maybe):
+    """After a command with a single change, the retry would have got the earlier answer by its request id."""
+    request = command_request(command, [], keys, lambda: "r")
+    retried, first = Attempts(request, Routing([A, B])), Attempts(request, Routing([B]))
+    retried.sent(A)
+    retried.lost(A)
+    for attempts, expected in (retried, maybe), (first, False):
+        attempts.sent(B)
+        with pytest.raises(RefusedError) as caught:
+            attempts.answered(B, RefusedError("CONFLICT", "no"))
+        assert (caught.value.code, caught.value.maybe) == ("CONFLICT", expected)
 
 
 def test_a_refusal_is_definite_if_no_attempt_was_lost() -> None:

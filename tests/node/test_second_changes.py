@@ -15,7 +15,7 @@ from yakt.kafka import apis, dispatch
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import topics
 from yakt.metadata import errors
-from yakt.node.errors import timed_out
+from yakt.node.errors import not_leader_any_more, timed_out
 from yakt.node.leadership import Leadership
 from yakt.node.quorum import voter_replacement
 from yakt.node.replica import request_groups
@@ -85,21 +85,43 @@ async def test_a_follower_that_must_not_forward_names_the_leader_before_the_time
 
 @pytest.mark.usefixtures("autojump_clock")
 @pytest.mark.parametrize("forward", ["true", "false"])
-async def test_a_new_leader_after_the_removal_is_asked_only_if_forwarding_is_allowed(forward, monkeypatch):
+@pytest.mark.parametrize("command", ["REPLACE", "ENSURE"])
+async def test_a_new_leader_after_the_removal_is_asked_by_the_node_or_by_the_clients_of_every_release(
+    command, forward, monkeypatch
+):
+    """The clients of 0.13.0 and earlier repeat a command after TIMEOUT, but not after NOT_LEADER with applied=maybe."""
     add_voter = voter_replacement.add_voter
 
-    async def refuse_once(_node, _request):
+    async def hand_over_and_add(node, request):
         monkeypatch.setattr(voter_replacement, "add_voter", add_voter)
-        return NotLeaderError(2)
+        await quorum.servers[1].service.submit(parse("QUORUM TRANSFER to=2"))
+        return await add_voter(node, request)
 
     async with three_voters() as quorum:
         await lose_disk(quorum)
-        monkeypatch.setattr(voter_replacement, "add_voter", refuse_once)
-        line = f"QUORUM REPLACE id=3 forward={forward}"
+        monkeypatch.setattr(voter_replacement, "add_voter", hand_over_and_add)
+        line = f"QUORUM {command} id=3 request=r forward={forward}"
+        began = trio.current_time()
         if forward == "false":
             refusal = await refused(quorum, 1, line)
-            assert (refusal.code, refusal.maybe) == ("NOT_LEADER", True)
-        assert (await ok(quorum, 1, line)).pairs["voters"] == [1, 2, 3]
+            assert (refusal.code, refusal.retry, refusal.maybe) == ("TIMEOUT", True, True)
+        assert (await ok(quorum, 1 if forward == "true" else 2, line)).pairs["voters"] == [1, 2, 3]
+        assert trio.current_time() - began < 3
+
+
+@pytest.mark.usefixtures("autojump_clock")
+@pytest.mark.parametrize("command", ["REPLACE", "ENSURE"])
+async def test_an_addition_that_a_failover_has_lost_is_repeated(command, monkeypatch):
+    add_voter = voter_replacement.add_voter
+
+    async def lose_once(_node, _request):
+        monkeypatch.setattr(voter_replacement, "add_voter", add_voter)
+        return not_leader_any_more(2)
+
+    async with three_voters() as quorum:
+        await lose_disk(quorum)
+        monkeypatch.setattr(voter_replacement, "add_voter", lose_once)
+        assert (await ok(quorum, 1, f"QUORUM {command} id=3")).pairs["voters"] == [1, 2, 3]
 
 
 @pytest.mark.usefixtures("autojump_clock")

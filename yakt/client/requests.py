@@ -13,7 +13,8 @@ from yakt.line.declarations import COMMANDS
 from yakt.line.grammar import unknown_command
 from yakt.line.registry import CommandSpec
 from yakt.line.requests import Argument, format_line
-from yakt.metadata.properties import CHANGING
+from yakt.metadata.properties import CHANGING, commands_that
+from yakt.metadata.queries import EnsureVoter, ReplaceVoter
 
 ANSWER_MARGIN_S = 1.0
 ANSWER_S = 5.0 + ANSWER_MARGIN_S
@@ -22,6 +23,7 @@ ANSWER_S = 5.0 + ANSWER_MARGIN_S
 
 LOGIN_S = 10.0
 """A node answers within this time whether a password is right; a wrong one takes longer."""
+_WITH_SEVERAL_CHANGES = commands_that(lambda properties: properties.may_split) | {ReplaceVoter, EnsureVoter}
 
 
 class ClientRequest(msgspec.Struct, frozen=True):
@@ -39,6 +41,8 @@ class ClientRequest(msgspec.Struct, frozen=True):
     """A node that stays silent for longer than this is considered hung."""
     grace_s: float = 0.0
     """How long the answer is awaited beyond a client's default timeout, so that a long write has a known outcome."""
+    has_several_changes: bool = False
+    """Whether an attempt can apply only the first changes. The request id does not tell the next attempt of those."""
 
 
 def command_request(
@@ -55,8 +59,9 @@ def command_request(
         keys["request"] = make_id()
     is_for_leader = spec.kind == "write" and keys.get("forward") is None
     grace_s = spec.works_ms / 1000 if is_write else 0.0
+    has_several_changes = spec.command in _WITH_SEVERAL_CHANGES
     line = format_command(spec, words, keys)
-    return ClientRequest(line, is_write, is_for_leader, True, _answer_s(spec, keys), grace_s)
+    return ClientRequest(line, is_write, is_for_leader, True, _answer_s(spec, keys), grace_s, has_several_changes)
 
 
 def _answer_s(spec: CommandSpec, keys: Mapping[str, Argument]) -> float:

@@ -14,7 +14,7 @@ from yakt.net.address import Address
 
 PAUSE_MIN_S, PAUSE_MAX_S = 0.05, 1.0
 """The first and the longest pause before a retry. The pause doubles with each attempt."""
-_ENDS_BY_ITSELF = frozenset({"STORAGE_ERROR", "NO_LEADER", "TIMEOUT", "OVERLOADED"})
+_ENDS_BY_ITSELF = frozenset({"STORAGE_ERROR", "NO_LEADER", "NOT_LEADER", "TIMEOUT", "OVERLOADED"})
 """Refusals after which the same request may well be accepted a little later."""
 
 
@@ -87,6 +87,7 @@ class Attempts:
                 return None
             self._must_forward = True
         elif not result.retry or result.code not in _ENDS_BY_ITSELF:
+            result.maybe |= self._was_in_doubt and self._request.has_several_changes
             raise result
         self._routing.failed(address)
         self._wait()

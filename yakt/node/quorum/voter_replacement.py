@@ -16,7 +16,7 @@ import attrs
 import msgspec
 import trio
 
-from yakt.errors import NotLeaderError, RefusedError
+from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, format_uuid, parse_uuid
 from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Result, Value
@@ -82,7 +82,7 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
             if isinstance(result, Answer):
                 return result
             if result is not None and not may_pass(result, request.options):
-                return errors.after_change(result, progress.change, "QUORUM SHOW") if progress.change else result
+                return refusal_after(progress.change, result) if progress.change else result
             if result is not None and result.maybe and not progress.change:
                 progress.change = f"voter {voter} may have been removed or added"
             await trio.sleep(PAUSE_S)
@@ -91,9 +91,17 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
 
 def may_pass(refusal: RefusedError, options: Options) -> bool:
     """Whether a refusal is temporary or its outcome unknown, so that the step should be tried again."""
-    if isinstance(refusal, NotLeaderError):
+    if refusal.code == "NOT_LEADER":
         return options.forward  # With `forward=false`, the client must ask the leader itself.
     return refusal.maybe or refusal.code in ("CHANGE_IN_PROGRESS", "NO_LEADER")
+
+
+def refusal_after(change: str, refusal: RefusedError) -> RefusedError:
+    """The answer if a step is refused after `change`, a clause that says what has happened to the voters."""
+    if refusal.code == "NOT_LEADER":
+        # The command must be repeated. After `applied=maybe`, clients up to release 0.13.0 do that only for a TIMEOUT.
+        return timed_out(maybe=True, message=f"{change}, and then the leader changed; repeat the command to continue")
+    return errors.after_change(refusal, change, "QUORUM SHOW")
 
 
 async def _step(node: LocalNode, request: Request, voter: int, progress: _Progress, since_ms: float) -> Result | None:
