@@ -28,7 +28,8 @@ RELEASED_CODES = """
     partial_backup open_transaction earlier_segment broker_config_unusable duplicate_directory loopback_advertised
     voter_repairing brokers_silent voter_unreached configs_dropped broker_stalled broker_unreachable broker_dropped
     file_unreadable link_too_slow broker_link_slow topic_config_unreadable secret_published log_missing
-    broker_other_lineage broker_certificate_expiry leftover_configs
+    broker_other_lineage broker_certificate_expiry leftover_configs broker_not_joining broker_refused
+    broker_heartbeats_rare broker_has_voter_id broker_address_shared
 """
 
 
