@@ -1,15 +1,19 @@
 """YAKt's tables say what the jars of the newest Kafka release say, and the comparison notices when they do not."""
 
 import copy
+import json
 import re
+import subprocess
+from pathlib import Path
 
 import pytest
 
 from tests.kafka.lab import compare_release
 from tests.kafka.lab.compare_release import differences, report
 from tests.kafka.lab.intended_differences import INTENDED
-from tests.kafka.lab.releases import NEWEST
+from tests.kafka.lab.releases import NEWEST, OLDEST
 from tests.support.releases import SOURCES, check_out
+from yakt.kafka.apis import APIS
 from yakt.lab.broker.config_types import CONFIG_TYPES
 from yakt.metadata.rows import ENTITY_KINDS
 
@@ -28,6 +32,25 @@ def yakt(kafka):
 
 def test_the_tables_have_all_that_the_newest_release_has(kafka, yakt):
     assert report(differences(kafka, yakt)) == []
+
+
+def test_nodes_support_every_request_that_a_broker_of_the_oldest_release_forwards(kafka_tools):
+    program = Path(compare_release.__file__).with_name("ForwardableApis.java")
+    words = kafka_tools(OLDEST).release.command(str(program), level="ERROR")
+    forwarded = json.loads(subprocess.run(words, stdout=subprocess.PIPE, check=True).stdout)
+    theirs = {
+        (int(key), name, version)
+        for key, (name, oldest, latest) in forwarded.items()
+        for version in range(oldest, latest + 1)
+    }
+    ours = {
+        (api.key, api.name, version)
+        for api in APIS.values()
+        if api.is_forwardable
+        for version in range(api.min_version, api.max_version + 1)
+    }
+    assert (19, "CreateTopics", 0) in theirs
+    assert sorted(theirs - ours) == []
 
 
 def test_simulated_brokers_report_the_types_that_kafka_declares(kafka):

@@ -7,7 +7,7 @@ from typing import Final, Literal, TypeAlias
 
 import attrs
 
-from yakt.kafka.apis import CREATE_TOPICS, Api
+from yakt.kafka.apis import Api
 from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker import apis
 from yakt.lab.broker.options import checked_topics
@@ -33,7 +33,7 @@ TOPIC_FIELDS = {
     apis.ADD_PARTITIONS_TO_TXN: ("topics", "name"),
     apis.DELETE_RECORDS: ("topics", "name"),
     apis.DESCRIBE_PRODUCERS: ("topics", "name"),
-    CREATE_TOPICS: ("topics", "name"),
+    apis.CREATE_TOPICS: ("topics", "name"),
 }
 """The APIs that can fail for one topic: the field of a request that lists topics, and the field with each name."""
 ONE_GROUP_APIS = (

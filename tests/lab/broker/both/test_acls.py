@@ -150,7 +150,7 @@ def test_each_api_needs_what_the_table_says(parties: Parties, scenario: Scenario
     request = with_topic_id(scenario.request, parties.admin.metadata("t").topics[0].topic_id)
 
     def outcome(*acls: security.AclCreation) -> str:
-        if api is forwarded.DELETE_TOPICS:
+        if api is apis.DELETE_TOPICS:
             parties.create_topic(scenario.topic)
         parties.set_acls(*acls)
         return scenario.outcome(parties.alice.ask(api, request, scenario.version))

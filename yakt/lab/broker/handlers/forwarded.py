@@ -9,7 +9,7 @@ from yakt.kafka import apis, codec
 from yakt.kafka.configs import OPERATIONS
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import cluster, configs, topics
-from yakt.lab.broker.apis import TRANSACTION_VERSION
+from yakt.lab.broker.apis import CREATE_TOPICS, TRANSACTION_VERSION
 from yakt.lab.broker.call import Call
 from yakt.lab.broker.orders import INJECTED
 from yakt.lab.broker.permissions import CLUSTER, TOPIC
@@ -36,9 +36,9 @@ async def forward(request: Any, frame: bytes, call: Call) -> bytes:
     ):
         why = call.shared.leave_out(f"{TRANSACTION_VERSION}=2")
         return codec.encode_response(header, cluster.UpdateFeaturesResponse(0, ErrorCode.INVALID_UPDATE_VERSION, why))
-    asked, answered = ("topics", "topics") if api is apis.CREATE_TOPICS else ("resources", "responses")
+    asked, answered = ("topics", "topics") if api is CREATE_TOPICS else ("resources", "responses")
     refusals: list[Any] = []
-    if api is apis.CREATE_TOPICS:
+    if api is CREATE_TOPICS:
         refusals = [_refuse_topic(topic, call) if call.may(TOPIC, topic.name) else None for topic in request.topics]
     elif api in (apis.ALTER_CONFIGS, apis.INCREMENTAL_ALTER_CONFIGS):
         counts = Counter((one.resource_type, one.resource_name) for one in request.resources)
