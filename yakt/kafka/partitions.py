@@ -10,6 +10,7 @@ from yakt.kafka.plan import Plan, attempt, batch, error_of, message_of, refusal
 from yakt.kafka.request_context import RequestContext
 from yakt.metadata import commands
 from yakt.metadata.answers import Result
+from yakt.metadata.permissions import on_cluster
 
 PREFERRED, UNCLEAN = 0, 1
 """Election types."""
@@ -108,6 +109,11 @@ def _partitions_to_elect(request: wire.ElectLeadersRequest, context: RequestCont
             for partition in named.partitions:
                 yield named.topic, partition
         return
+
+    # The refusal of a request is built from its plan too, and must name no topic that the caller has not named.
+    if not context.viewer.may(on_cluster("ALTER")):
+        return
+
     # Only partitions that may need an election, so that a request for all of a large cluster is not thousands of
     # commands.
     marks = (LEADERLESS,) if request.election_type == UNCLEAN else (LEADERLESS, NOT_PREFERRED)

@@ -7,6 +7,7 @@ from typing import Any
 
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid, parse_uuid
+from yakt.image.access import hide_names
 from yakt.image.effective_configs import ConfigSource
 from yakt.kafka.configs import KAFKA_DEFAULTS, changed_defaults
 from yakt.kafka.error_codes import ErrorCode
@@ -117,6 +118,7 @@ def _created(
     topic: wire.CreatableTopic, result: Result, context: RequestContext, defaults: Mapping[str, tuple[str, int]]
 ) -> wire.CreatableTopicResult:
     if isinstance(result, RefusedError):
+        hide_names(context.viewer, result)  # The service does this only if logins are required.
         return wire.CreatableTopicResult(
             topic.name, error_code=error_of(result), error_message=message_of(result), configs=()
         )
