@@ -26,7 +26,7 @@ from yakt.controller.active import ActiveController
 from yakt.ids import Instant
 from yakt.node.errors import timed_out
 from yakt.node.replica.own_work_debt import OwnWorkDebt, pieces_owed_for
-from yakt.node.replica.request_groups import RequestGroupState, WriteGroup
+from yakt.node.replica.request_groups import SPLIT_WRITES, RequestGroupState, WriteGroup
 from yakt.node.replica.voter_plans import VOTER_CHANGES, RollCalls
 from yakt.node.replica.write_queue import WriteQueue, kind_of
 from yakt.raft.core import RaftCore
@@ -156,6 +156,8 @@ class Deciding:
 
             # There is no decision yet if the turn is full, a roll call is open, or the command needs more pieces.
             may_submit = (end_offset < stop_at or active.is_deciding) and not self.roll_calls.wait_until
+            if type(request.command) in SPLIT_WRITES and may_submit and not active.is_deciding:
+                group.starts[len(results)] = active.end_offset
             decision = active.submit(request, now, now_ms) if may_submit else None
             if decision is None:
                 # Only a group that was not begun stays QUEUED, and so may still be dropped or sent to another leader.

@@ -11,9 +11,10 @@ from collections.abc import Callable, Iterator, Sequence
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import Epoch, Instant, NodeId
 from yakt.metadata.answers import Result
+from yakt.metadata.errors import after_change
 from yakt.node.errors import timed_out
 from yakt.node.replica.environment import CannotForwardError, Environment
-from yakt.node.replica.request_groups import RequestGroupState, WriteGroup
+from yakt.node.replica.request_groups import SPLIT_WRITES, RequestGroupState, WriteGroup
 from yakt.node.replica.write_queue import WriteQueue
 from yakt.raft.quorum import CORRELATION_MAX
 
@@ -114,6 +115,7 @@ class Forwarding:
             later = WriteGroup(rest, group.deadline, lambda results: deliver([*first, *results]), check=group.check)
             later.queued_at = group.queued_at
             later.queued_offset = group.queued_offset
+            later.is_repeated = group.is_repeated
             if self._environment.now() < group.deadline:
                 self._queue.append(later)
             else:
@@ -162,6 +164,7 @@ class Forwarding:
     def _repeat_or_answer(self, group: WriteGroup) -> None:
         if all(request.origin.request for request in group.requests):
             group.state = RequestGroupState.QUEUED_AGAIN
+            group.is_repeated = True
             self._queue.append(group)
         else:
             refusal = timed_out(maybe=True, message="the leader was lost before it answered")
@@ -174,6 +177,19 @@ class Forwarding:
             for correlation, entry in self._sent.items()
             if entry[1].state is not RequestGroupState.ANSWERED
         }
+
+
+def doubt_refusals(group: WriteGroup) -> None:
+    """Keep the refusals in a repeated group from denying what the lost leader may have applied.
+
+    Only the last operation of a command has the request id, so the next leader does not recognize the earlier ones.
+    They can even be the reason for its refusal, because they make an `if-offset=` false.
+    """
+    for i, (request, result) in enumerate(zip(group.requests, group.results, strict=True)):
+        may_have_parts = type(request.command) in SPLIT_WRITES and not request.options.check
+        if may_have_parts and isinstance(result, RefusedError) and not result.maybe:
+            change = "the previous leader may have applied a part of this command"
+            group.results[i] = after_change(result, change, result.hint or "STATUS")
 
 
 def _unknown_outcome(refusal: RefusedError) -> RefusedError:
