@@ -213,13 +213,13 @@ def includes_hosts(rack: str) -> bool:
     return re.match(r"[^=]*[\s;|、\uff0c][\w.:\[\]-]+ ?=", rack) is not None
 
 
-def refuse_joined_hosts(option: str, text: str) -> None:
-    """Raise ConfigError if an argument has such a rack. A directory that has one already must keep working."""
+def joined_hosts_warnings(option: str, text: str) -> Iterator[str]:
+    """A warning for each such rack in an argument. The rack may be meant, as in `n1=eu west zone=a`."""
     for entry in text.split(","):
         rack = entry.partition("=")[2].strip()
         if includes_hosts(rack) and rack.isprintable():  # `_parse_rack` refuses the others.
             problem = f'the rack "{rack[:40]}" seems to include other hosts'
-            raise refusal(f"{option}: {problem}: separate the hosts by commas")
+            yield f"{option}: {problem}. If so, separate the hosts by commas."
 
 
 def _parse_rack(text: str) -> str:
