@@ -15,6 +15,7 @@ from yakt.kafka import apis, dispatch
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import topics
 from yakt.metadata import errors
+from yakt.metadata.commands import RemoveVoter
 from yakt.node.errors import not_leader_any_more, timed_out
 from yakt.node.leadership import Leadership
 from yakt.node.quorum import voter_replacement
@@ -169,6 +170,28 @@ async def test_ensure_does_not_deny_such_a_change_if_it_then_finds_no_leader(mon
         monkeypatch.setattr(Leadership, "write", wait_for_the_loss)
         refusal = await refused(quorum, 2, "QUORUM ENSURE id=3 votes=false")
         assert (refusal.code, refusal.maybe) == ("NO_LEADER", True)
+
+
+@pytest.mark.usefixtures("autojump_clock")
+async def test_replace_does_not_deny_a_removal_whose_answer_was_lost(monkeypatch):
+    write = Leadership.write
+
+    def refuse(_state, _node):
+        raise errors.conflict("a broker has just taken the id")
+
+    async def lose_answer_of_removal(self, request):
+        result = await write(self, request)
+        if not isinstance(request.command, RemoveVoter):
+            return result
+        monkeypatch.setattr(voters, "_check_id", refuse)
+        return timed_out(maybe=True, message="the leader was lost before it answered")
+
+    async with three_voters() as quorum:
+        await lose_disk(quorum)
+        monkeypatch.setattr(Leadership, "write", lose_answer_of_removal)
+        refusal = await refused(quorum, 1, "QUORUM REPLACE id=3")
+        assert quorum.node(1).driver.core.voter_ids == (1, 2)
+        assert (refusal.code, refusal.maybe) == ("CONFLICT", True)
 
 
 def test_a_small_command_whose_records_are_lost_says_that_nothing_was_applied(monkeypatch):
