@@ -47,7 +47,7 @@ PARTS = {
     ),
     "brokers": _real(
         "advice broker_configs broker_risks broker_snapshots catching_up config_advice dev dropped_configs files "
-        "broker_setup levels tools trimmed_log"
+        "broker_setup levels old_clients tools trimmed_log"
     ),
     "mistakes": _real("mistakes"),
     "advice": _real("older_advice pasted_advice"),
@@ -56,8 +56,10 @@ PARTS = {
     "leftovers": _real("leftovers"),
     "suite": ("tests/kafka/suite/",),
     "failures": _real(
-        "best_replica crash_detection damaged_batch demotion failures late_requests replaced_disks tolerated_failures"
+        "best_replica crash_detection damaged_batch demotion exchanged_addresses failures late_requests "
+        "replaced_disks tolerated_failures"
     ),
+    "restarts": _real("quick_restarts"),
     "faults": ("tests/faults/", "tests/controller/test_model.py", *_real("false_deliveries skipped_markers")),
     "distance": ("tests/bench/distance/", "tests/bench/degraded/test_distant_brokers.py"),
     "degraded": ("tests/bench/",),

@@ -4,6 +4,7 @@ from tests.controller.cluster import SETTINGS, Cluster
 from tests.controller.kafka_commands import isr_change, partition
 from tests.node.cluster import parse
 from yakt.controller.registrations import FEATURES
+from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION
@@ -42,7 +43,19 @@ class Brokers:
     def report(self):
         """Each broker reports its directory twice, because another broker's report can change it."""
         for one in sorted(self.running) * 2 if self.cluster.image.topics.get("t") else ():
-            self.cluster.do(c.AssignDirectories(one, self.epochs[one], ((self.disks[one][0], *self.row.key),)))
+            if not self.is_believed(one, self.disks[one][0]):
+                self.cluster.do(c.HeartbeatBroker(one, self.epochs[one]))
+                assert self.is_believed(one, self.disks[one][0])
+
+    def is_believed(self, broker_id, directory):
+        """Report that t:0 is in this directory, with the registered epoch. Kafka repeats a report that is refused."""
+        try:
+            self.cluster.do(c.AssignDirectories(broker_id, self.epochs[broker_id], ((directory, *self.row.key),)))
+        except RefusedError as refusal:
+            if refusal.code != "STALE_BROKER_EPOCH":
+                raise
+            return False
+        return True
 
     def start(self, *broker_ids):
         for one in broker_ids:

@@ -207,7 +207,7 @@ def test_outside_the_promise_a_further_fault_can_lose_what_kafkas_rules_keep(tex
 
 def test_when_all_ids_are_new_either_choice_of_leader_can_lose_what_the_other_keeps():
     """The controller gets the same requests in both histories, because it cannot see which disk is the empty one."""
-    text = "replicas=2 elr=1: kill 11, {} 11, stop 12, {} 12, kill 12, fence 12, fence 11"
+    text = "replicas=2 elr=1: kill 11, delay 11, {} 11, stop 12, {} 12, kill 12, fence 12, fence 11"
     empty_follower = parse_history(text.format("new_id", "wipe"))
     assert judge(empty_follower).losses[Loss.ALL_IDS_NEW, "all"] == 1
     assert lost_on_kafka(empty_follower)["all"] == 0
@@ -220,6 +220,17 @@ def test_when_all_ids_are_new_either_choice_of_leader_can_lose_what_the_other_ke
 def test_an_empty_disk_loses_records_only_under_kafkas_rules():
     history = parse_history("replicas=2: stop 12!, stop 11, wipe 11")
     assert judge(history)[:2] == (None, {})
+    assert lost_on_kafka(history)["all"] > 0
+
+
+@pytest.mark.parametrize("start", ["wipe 11", "lose_disk 11"])
+@pytest.mark.parametrize("between", ["", "failover,", "fence 11, register_late 11,"])
+@pytest.mark.parametrize("setup", ["disks=1", "disks=2", "min_isr=1 elr=1"])
+def test_an_empty_disk_within_the_old_session_loses_records_only_under_kafkas_rules(setup, between, start):
+    history = parse_history(f"replicas=2 {setup}: stop 12!, kill 11!, {between} {start}, wait 24")
+    result = judge(history)
+    assert result.violation is None
+    assert not any(acks == "all" for _, acks in result.losses)
     assert lost_on_kafka(history)["all"] > 0
 
 
@@ -262,6 +273,11 @@ WITNESSES = {
     "mark-bars-all-replicas": "replicas=2: stop 12, stop 11, new_id 11, new_id 12",
     "mark-promotes-last-leader": "replicas=2 elr=1: stop 12, power_off 11, new_id 12",
     "mark-forgotten-in-crash": "replicas=2 elr=1: stop 12, power_off 11, fence 11, new_id 12, start 11, kill 12",
+    "report-of-any-directory": "replicas=2: copy_id 11",
+    "report-of-fenced-broker": "replicas=2 disks=1: stop 12, kill 11, fence 11, register_late 11, wipe 11",
+    "report-of-any-move": "replicas=2: stop 12, kill 11, failover, lose_disk 11",
+    "report-without-session": "replicas=2: stop 12, kill 11, fence 11, register_late 11, lose_disk 11",
+    "report-after-restart": "replicas=2: stop 12, kill 11, lose_disk 11",
     "sign-after-short-stall": "replicas=2: stall 11, wait 8",
     "sign-after-few-probes": "replicas=2 auto_demotion=1: wait 24, hide 11, wait 8",
     "sign-outlasts-repair": "replicas=2 auto_demotion=1: hide 11, wait 16, repair 11, wait 4",

@@ -38,6 +38,7 @@ SENT_AWAY = "a broker of 4.3 or later would stay after UNKNOWN_LEADER_EPOCH, so 
 FOREIGN = "a broker with records that were never committed is refused, and not told to truncate"
 DIFFERENCES: dict[str, str] = {
     "apiversions-too-new-v5": "YAKt supports version 5, but the body of the request has version 4",
+    "assigndirs-unknown-dir": "such a report comes from a process that has not registered, and could lose records",
     "beginquorumepoch-current": OWN_PROTOCOL,
     "beginquorumepoch-old": OWN_PROTOCOL,
     "beginquorumepoch-wrong-cluster": OWN_PROTOCOL,

@@ -1,4 +1,4 @@
-"""A broker: its process, its two log directories, its fault, and its requests to the controller."""
+"""A broker: its process, its log directories, its fault, and its requests to the controller."""
 
 from typing import NamedTuple
 
@@ -57,6 +57,9 @@ class Broker:
         """The content of the file that proves a clean shutdown."""
         self.copy_in_transit = None
         """A request that has timed out, but can still arrive."""
+        self.registered_epoch = None
+        """The epoch in the metadata log, which may be that of an earlier process."""
+        self.is_registration_late = False
         self.exit()
 
     def exit(self):
@@ -65,6 +68,8 @@ class Broker:
         self.metadata = None
         self.applied_offset = -1
         self.outbox = []
+        self.refused_reports = []
+        self.fetching_from = None
         self.failed_directories = ()
         for replica in self.replicas:
             replica.close()
@@ -80,6 +85,7 @@ class Broker:
         if self.epoch is None and not self._register():
             return
         if self.fault.learns:
+            self._connect()
             self.fetched_metadata_at = self.world.now
             self.world.controller.note_fetch(self.id)
             # A broker that is starting catches up at once. Some records, such as a failover's, make no new version.
@@ -87,20 +93,45 @@ class Broker:
                 self.applied_offset = self.world.controller.offset
         command = c.HeartbeatBroker(self.id, self.epoch, self.applied_offset, False, shutdown, self.failed_directories)
         self.world.do(command)
+        self.outbox += self.refused_reports
+        self.refused_reports = []
+
+    def _connect(self):
+        """Begin to fetch the metadata log, at the start and after each failover."""
+        controller = self.world.controller
+        if self.fetching_from != controller.epoch:
+            self.fetching_from = controller.epoch
+            controller.note_new_fetcher(self.id)
+
+    def report_early(self):
+        """A process that has not registered yet reads the metadata too, and reports with the epoch that it finds."""
+        if self.incarnation is not None and self.epoch is None and self.fault.learns and self.fault.sends:
+            self._connect()
+            self.report_with_registered_epoch(self.directory)
+
+    def report_with_registered_epoch(self, directory):
+        rows = self.world.versions[-1].rows
+        assigned = tuple((directory, *row.key) for row in rows if row.directory_on(self.id) != directory)
+        if assigned:
+            self.world.do(c.AssignDirectories(self.id, self.registered_epoch, assigned))
 
     def _register(self):
-        directories = (self.directory, self.other_directory)
+        if self.is_registration_late:
+            self.is_registration_late = False
+            return False
+        directories = (self.directory, self.other_directory)[: self.world.setup.disks]
         command = c.RegisterKafkaBroker(
             self.id, CLUSTER_ID, self.incarnation, END_POINTS, FEATURES, None, directories,
             previous_epoch=self.clean_epoch,
         )  # fmt: skip
         if answer := self.world.do(command):
-            self.epoch = answer["epoch"]
+            self.epoch = self.registered_epoch = answer["epoch"]
             self.clean_epoch = -1
         return answer is not None
 
     def learn(self, metadata):
         """Apply the partitions that have changed, and report each changed directory that is not the actual one."""
+        self._connect()
         known = self.metadata.rows if self.metadata else ()
         self.metadata = metadata
         self.applied_offset = max(self.applied_offset, metadata.offset)
@@ -138,6 +169,8 @@ class Broker:
         """Deliver the oldest request, and its response."""
         request = self.outbox.pop(0)
         answer = self.world.do(request)
+        if answer is None and isinstance(request, c.AssignDirectories):
+            self.refused_reports.append(request)
         if answer and isinstance(request, c.AlterPartitions):
             for change, response in zip(request.changes, answer["partitions"], strict=True):
                 self.replicas[change.partition].note_response(change, response, self.world.now)

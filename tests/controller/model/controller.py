@@ -116,6 +116,10 @@ class YaktController:
     def note_fetch(self, broker_id):
         self.active.note_fetch(broker_id, self.world.now)
 
+    def note_new_fetcher(self, broker_id):
+        if hasattr(self.active.sessions, "note_new_fetcher"):  # Releases up to 0.14.0 lack it.
+            self.active.sessions.note_new_fetcher(broker_id)
+
     def begin_tick(self):
         """Without these checks, the controller would take a whole tick for a pause of its own."""
         self.active.sessions.check(self.world.now - TICK_S / 2)

@@ -21,6 +21,8 @@ class Setup(NamedTuple):
     preferred_interval_s: int = 20
     lag_s: int = 30
     """The brokers' replica.lag.time.max.ms."""
+    disks: int = 2
+    """The number of log directories of each broker: 1 or 2."""
 
     @property
     def broker_ids(self):

@@ -23,6 +23,7 @@ class KafkaController:
         self.world = world
         self.rows = []
         self.offset = 0
+        self.epoch = 0
         self.epochs = {}
         self.active = {}
         self.directories = {}
@@ -37,6 +38,9 @@ class KafkaController:
 
     def note_fetch(self, broker_id):
         """Kafka draws no conclusion from a fetch."""
+
+    def note_new_fetcher(self, broker_id):
+        """Nor does Kafka draw one from a new connection."""
 
     def begin_tick(self):
         """Kafka's sessions use the plain clock."""

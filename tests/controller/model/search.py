@@ -63,6 +63,12 @@ THEMES = {
         "stop {a}", "stop {b}", "power_off {a}, fence {a}", "stop {a}, new_id {a}", "stop {a}, wipe {a}", "wipe {b}",
         "new_id {b}", "start {a}", "fail_directory {a}", "delay {a}",
     ),
+    "quick restarts": (
+        "kill {a}, wipe {a}", "kill {a}, lose_disk {a}", "kill {a}, new_id {a}", "power_off {a}, start {a}",
+        "kill {a}, fence {a}, register_late {a}, wipe {a}", "stop {a}, register_late {a}, lose_disk {a}",
+        "kill {a}, failover, lose_disk {a}", "copy_id {a}", "stop {b}", "stop {b}, stop {c}", "start {b}", "fence {a}",
+        "failover",
+    ),
     "catch-ups": (
         "stop {c}, stop {a}, slow {a}, start {a}", "stop {c}, stop {a}, demote {b}, slow {a}, start {a}", "start {c}",
         "slow {c}, start {c}", "demote {c}", "min_isr {n}", "stop {b}", "{fault} {b}, wait {s}",
@@ -126,7 +132,8 @@ def random_history(seed):
         )
         steps += [Step(step.name, step.number, chance.random() < hurry) for step in parse_steps(text)]
     on_dropped = chance.randrange(2) if auto_demotion and setup.partitions == 3 else 0
-    return History(setup._replace(on_dropped=on_dropped, lag_s=chance.choice((10, 30, 30))), tuple(steps))
+    setup = setup._replace(on_dropped=on_dropped, lag_s=chance.choice((10, 30, 30)), disks=chance.choice((1, 2, 2)))
+    return History(setup, tuple(steps))
 
 
 # --- all short histories
@@ -139,7 +146,9 @@ SHORT_SETUPS = (
 )
 LARGE_STOPS = ("stop {0}", "power_off {0}!, fence {0}")
 LARGE_STARTS = ("repair {0}!, start {0}", "slow {0}!, start {0}", "new_id {0}", "wipe {0}")
-LARGE_FAULTS = ("demote {0}", "stall {0}", "block {0}, wait 16", "fail_directory {0}")
+LARGE_FAULTS = (
+    "demote {0}", "stall {0}", "block {0}, wait 16", "fail_directory {0}", "kill {0}!, lose_disk {0}",
+)  # fmt: skip
 
 
 def short_histories(length):
@@ -181,7 +190,7 @@ def _simplifications(history):
     for size in (4, 2, 1):
         for start in range(len(steps) - size + 1):
             yield History(setup, steps[:start] + steps[start + size :])
-    for name in ("partitions", "unclean", "on_dropped", "auto_demotion", "elr", "lag_s"):
+    for name in ("partitions", "unclean", "on_dropped", "auto_demotion", "elr", "lag_s", "disks"):
         value = Setup._field_defaults[name]
         if getattr(setup, name) != value:
             yield History(setup._replace(**{name: value}), steps)

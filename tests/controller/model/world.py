@@ -120,9 +120,32 @@ class World:
                 replica.destroy_from(0)
             self.new_id(broker)
 
+    def lose_disk(self, broker):
+        """Like `wipe`, but the broker creates its empty replicas in the directory that has survived."""
+        if broker.incarnation is None:
+            for replica in broker.replicas:
+                replica.destroy_from(0)
+            self._note_damage(broker)
+            broker.directory = broker.other_directory
+            broker.other_directory = self.new_uuid()
+            broker.start()
+
+    def register_late(self, broker):
+        """The broker's next registration is lost, so its other requests come first even if the old session is over."""
+        broker.is_registration_late = True
+
+    def copy_id(self, broker):
+        """A process with a copy of the broker's id, and with a disk of its own, sends its report."""
+        self.controller.note_new_fetcher(broker.id)
+        broker.heartbeat()
+        before = self.versions[-1]
+        broker.report_with_registered_epoch(self.new_uuid())
+        if self.referees and self.versions[-1] is not before:
+            raise ViolationError("a process with a copied id has changed a partition")
+
     def fail_directory(self, broker):
-        """The directory with the replicas is offline until the next start."""
-        if broker.metadata is not None:
+        """The directory with the replicas is offline until the next start. Without another, the broker would exit."""
+        if broker.metadata is not None and self.setup.disks > 1:
             broker.failed_directories = (broker.directory,)
             for replica in broker.replicas:
                 replica.close()
@@ -238,6 +261,8 @@ class World:
         running = [broker for broker in self.brokers.values() if broker.epoch is not None]
         for _ in range(ROUNDS_MAX):
             latest = self.versions[-1]
+            for broker in self.brokers.values():
+                broker.report_early()
             for broker in running:
                 if broker.metadata is not latest and broker.fault.learns:
                     broker.learn(latest)
