@@ -74,8 +74,8 @@ class Failover:
         self.start = self.old.driver.core.log_end_offset
         self.old.limit = self.start + records
 
-    def fence(self, node, *brokers, options=""):
-        reply = node.write(*(f"BROKER FENCE {broker} {options}" for broker in brokers), timeout=60)
+    def fence(self, node, *brokers):
+        reply = node.write(*(f"BROKER FENCE {broker}" for broker in brokers), timeout=60)
         self.cluster.run(0.01)
         return reply
 
@@ -139,6 +139,14 @@ def test_a_command_whose_first_operation_survives_is_not_denied(asked, part, ans
     reply = failover.fence(getattr(failover, asked), 11)
     failover.finish()
     assert (failover.survived(11), told(reply)) == ("part", [answer])
+
+
+def test_a_command_that_is_decided_in_several_turns_is_not_denied_if_its_first_operation_survives(monkeypatch):
+    failover = Failover(monkeypatch, [record_writer.PIECE_CHANGES + 500], part=1000)
+    failover.keep(1)
+    reply = failover.fence(failover.old, 11)
+    failover.finish()
+    assert (failover.survived(11), told(reply)) == ("part", ["NOT_LEADER maybe"])
 
 
 def test_the_records_that_a_follower_takes_for_one_operation_fit_into_one():
@@ -211,10 +219,10 @@ def test_a_part_that_survives_only_in_a_snapshot_is_not_denied(size, monkeypatch
     assert (failover.survived(11), told(reply)) == ("part", ["TIMEOUT maybe"])
 
 
-def forward_without_answer(failover, node, line):
-    """The old leader writes the command, and its answer to the forwarding node is lost."""
+def forward_without_answer(failover, node, *lines):
+    """The old leader writes the commands, and its answer to the forwarding node is lost."""
     with mock.patch.object(node.driver, "forward_answered"):
-        reply = node.write(line, timeout=60)
+        reply = node.write(*lines, timeout=60)
         failover.cluster.run(0.01)
     return reply
 
@@ -232,14 +240,17 @@ def test_a_repeated_command_that_its_own_first_part_makes_fail_is_not_denied(ask
     assert told(reply) == ["CONFLICT maybe"]
 
 
-@pytest.mark.parametrize(("kept", "outcome"), [(0, ("nothing", ["NOT_LEADER no"])), (1, ("part", ["TIMEOUT maybe"]))])
+@pytest.mark.parametrize(("kept", "outcome"), [(0, ("nothing", "NOT_LEADER no")), (1, ("part", "TIMEOUT maybe"))])
 @pytest.mark.parametrize("asked", [2, 3], ids=["second leader", "follower"])
 def test_a_repeated_command_that_a_second_failover_loses_answers_for_both_attempts(asked, kept, outcome, monkeypatch):
-    failover = Failover(monkeypatch, [LARGE])
+    failover = Failover(monkeypatch, [LARGE, SMALL])
     cluster = failover.cluster
     second = cluster.nodes[2]
     failover.keep(kept)
-    reply = forward_without_answer(failover, cluster.nodes[asked], "BROKER FENCE 11 request=r")
+
+    # Only the second leader accepts the first command, whose record thus follows the part of the second command.
+    lines = [f"BROKER FENCE 12 request=q if-offset={failover.start + 1}", "BROKER FENCE 11 request=r"]
+    reply = forward_without_answer(failover, cluster.nodes[asked], *lines)
 
     # Node 2 is elected, and its followers get only the first batch of its epoch.
     second.limit = max(node.driver.core.log_end_offset for node in cluster.others(failover.old)) + 1
@@ -253,7 +264,7 @@ def test_a_repeated_command_that_a_second_failover_loses_answers_for_both_attemp
     second.limit = None
     second.is_up = True
     cluster.run(3)
-    assert (failover.survived(11), told(reply)) == outcome
+    assert (failover.survived(11), told(reply)[1]) == outcome
 
 
 @pytest.mark.slow_variants(quick=20)
