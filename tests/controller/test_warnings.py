@@ -38,6 +38,7 @@ OFFSETS, TRANSACTIONS = (
     f"TOPIC CREATE {name} partitions=2 config.cleanup.policy=compact"
     for name in ("__consumer_offsets", "__transaction_state")
 )
+OFFLINE_COORDINATOR = ["TOPIC CREATE __consumer_offsets assignment=[[14],[15]]", "BROKER FENCE 15"]
 DANGEROUS = [
     ([], "BROKER UNREGISTER 13", "Broker 13 still has 1 replica, and unregistering does not move them"),
     ([], "BROKER UNREGISTER 15", "running process"),
@@ -63,6 +64,7 @@ DANGEROUS = [
     ([MIN_2], "PARTITION REASSIGN t:0 replicas=[11]", "fewer copies than min.insync.replicas=2"),
     (OFFLINE, "PARTITION REASSIGN t:0 replicas=[14,12,13]", "may choose a new, empty replica"),
     ([OFFSETS], "TOPIC DELETE __consumer_offsets", "committed offsets of every consumer group are lost"),
+    (OFFLINE_COORDINATOR, "TOPIC DELETE t", "can keep their offsets for this topic"),
     ([TRANSACTIONS], "TOPIC DELETE __transaction_state", "transactions of every transactional id are lost"),
     ([OFFSETS], "PARTITION ADD __consumer_offsets count=3", "no longer find the committed offsets"),
     ([TRANSACTIONS], "PARTITION CREATE __transaction_state", "no longer find the transactions"),
@@ -110,6 +112,25 @@ def test_ordinary_commands_do_not_warn(kind):
     assert [line for line in (MIN_2, "BROKER FENCE 11", "BROKER FENCE 15") if run(cluster, line)] == []
     assert run(cluster, "BROKER UNREGISTER 15") == ""
     assert run(cluster, f"BROKER HEARTBEAT 12 epoch={cluster.image.brokers.get(12).epoch} at=999") == ""
+
+
+def test_a_deletion_by_id_warns_of_an_offline_group_coordinator():
+    cluster = brokers()
+    run(cluster, *OFFLINE_COORDINATOR)
+    answer = cluster.do(c.DeleteTopicById("t", cluster.image.topics.get("t").id))
+    assert "A group coordinator is offline" in answer["warning"]
+
+
+@pytest.mark.parametrize(
+    "before",
+    [
+        OFFLINE,
+        [OFFLINE_COORDINATOR[0], *OFFLINE],
+        [OFFLINE_COORDINATOR[0], "PARTITION DELETE __consumer_offsets:1"],
+    ],
+)
+def test_a_deletion_does_not_warn_unless_a_group_coordinator_is_offline(before):
+    assert run(brokers(), *before, "TOPIC DELETE t") == ""
 
 
 def test_what_simulated_brokers_send_themselves_does_not_warn(monkeypatch):
