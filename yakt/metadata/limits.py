@@ -10,6 +10,11 @@ ELECTIONS_MAX = 100_000
 seconds.
 """
 
+EPOCH_JUMP = 1_000_000
+"""More than the elections, or the changes to one partition, between two backups. This is the fixed jump of epochs in a
+restore. Every restore and recovery leaves the epochs at least this high, by which the controller recognizes them.
+"""
+
 WHAT_IF_MS = 120_000
 """How long WHATIF may run without a `timeout=`. It takes about 20 µs for each replica that is down."""
 

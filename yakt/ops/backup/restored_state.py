@@ -9,7 +9,8 @@ So all counters jump far above what the lost cluster can have reached:
 - The log starts with a snapshot at a much higher offset. Brokers load it, and watches and guards are told that the log
   no longer has their offset. (Users of etcd were hurt by revisions that went back:
   https://github.com/etcd-io/etcd/issues/16028.) The epoch of a broker is the offset of its registration, so it follows.
-- The epoch of the quorum jumps too, as do the leader epoch and partition epoch of each partition.
+- The epoch of the quorum jumps too, as do the leader epoch and partition epoch of each partition. A partition that
+  is added later starts with such epochs as well (`yakt.controller.topics.epochs_of_added_partition`).
 - Producers get ids that were never allocated.
 
 A recovery and the restore of one node take the counters **from the clock**: an epoch for each second, and a million
@@ -32,13 +33,12 @@ from msgspec.structs import replace
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
 from yakt.image.image import MetadataImage
+from yakt.metadata.limits import EPOCH_JUMP
 from yakt.metadata.rows import NextProducerIdRow
 from yakt.raft.trust.rules import RESTORED
 
 OFFSET_JUMP = 1_000_000_000
 """The fixed jump of offsets: more records than a cluster writes between two backups."""
-EPOCH_JUMP = 1_000_000
-"""The fixed jump of epochs: more than the elections, or the changes to one partition, between two backups."""
 EPOCH_JUMP_MIN = 1000
 PRODUCER_ID_JUMP = 1_000_000_000
 """The fixed jump of producer ids: more than a cluster allocates between two backups."""
