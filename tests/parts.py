@@ -74,7 +74,7 @@ PARTS = {
     "companies": _real("company_acls company_combined company_id company_kerberos company_tls company_tokens"),
     "restores": (
         "tests/ops/backup/",
-        *_real("deleted_topic"),
+        *_real("deleted_topic recreated_partitions"),
         *_real("backups empty_cluster old_copies restored_controllers restored_settings restores way_back"),
     ),
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),

@@ -76,9 +76,10 @@ def leader_of(cluster, topic):
 
 
 def directories_of(cluster, broker_id):
-    """By topic, the directory that the metadata names for the broker's replica."""
+    """By topic, the directory that the metadata names for the broker's replica. Internal topics are left out."""
     image = load_image(cluster.processes.node(cluster.leader()).config.node.data)
-    return {row.topic: format_uuid(row.directory_on(broker_id)) for row in image.partitions.of_broker(broker_id)}
+    rows = [row for row in image.partitions.of_broker(broker_id) if not row.topic.startswith("__")]
+    return {row.topic: format_uuid(row.directory_on(broker_id)) for row in rows}
 
 
 def wait_for_reports(cluster, broker_id):
