@@ -46,19 +46,21 @@ def test_a_running_broker_moves_a_replica_between_its_disks_without_delay(broker
     assert (brokers.row.leader, brokers.row.directory_on(11)) == (11, brokers.disks[11][1])
 
 
-@pytest.mark.parametrize("event", ["fencing", "failover", "new fetcher"])
-def test_a_move_that_could_hide_a_lost_disk_waits_for_the_next_heartbeat(brokers, event):
+@pytest.mark.parametrize(("event", "count"), [("fencing", 1), ("failover", 1), ("new fetcher", 2)])
+def test_a_move_that_could_hide_a_lost_disk_waits_for_heartbeats(brokers, event, count):
     EVENTS[event](brokers)
     assert brokers.is_believed(11, brokers.disks[11][0])
-    assert not brokers.is_believed(11, brokers.disks[11][1])
-    heartbeat(brokers)
+    for _ in range(count):
+        assert not brokers.is_believed(11, brokers.disks[11][1])
+        heartbeat(brokers)
     assert brokers.is_believed(11, brokers.disks[11][1])
 
 
 def test_a_routine_heartbeat_shows_that_the_registered_process_runs(brokers):
     EVENTS["new fetcher"](brokers)
     request = Request(c.HeartbeatBroker(11, brokers.epochs[11]), Origin(), Options())
-    brokers.cluster.active.let_pass(request, brokers.cluster.now)
+    for _ in range(2):
+        brokers.cluster.active.let_pass(request, brokers.cluster.now)
     assert brokers.is_believed(11, brokers.disks[11][1])
 
 

@@ -278,6 +278,7 @@ WITNESSES = {
     "report-of-any-move": "replicas=2: stop 12, kill 11, failover, lose_disk 11",
     "report-without-session": "replicas=2: stop 12, kill 11, fence 11, register_late 11, lose_disk 11",
     "report-after-restart": "replicas=2: stop 12, kill 11, lose_disk 11",
+    "report-after-late-heartbeat": "replicas=2: stop 12, kill 11, lose_disk 11, late_heartbeat 11",
     "sign-after-short-stall": "replicas=2: stall 11, wait 8",
     "sign-after-few-probes": "replicas=2 auto_demotion=1: wait 24, hide 11, wait 8",
     "sign-outlasts-repair": "replicas=2 auto_demotion=1: hide 11, wait 16, repair 11, wait 4",

@@ -42,7 +42,7 @@ def check_reporter(state: State, broker: BrokerRow, command: AssignDirectories, 
     # like a move between disks. But a process has to fetch the metadata log before it can report anything, and its
     # dead predecessor sends no heartbeat after that.
     has_several_disks = len(broker.directories) > 1
-    is_known_to_run = session is not None and session.is_known_to_run
+    is_known_to_run = session is not None and session.awaited_heartbeats <= 0
     if has_several_disks and not is_known_to_run and _moves_a_replica(state, broker, command, context):
         raise errors.unproven_reporter(broker.id, broker.epoch, "that process must first send another heartbeat")
 

@@ -60,6 +60,7 @@ class Broker:
         self.registered_epoch = None
         """The epoch in the metadata log, which may be that of an earlier process."""
         self.is_registration_late = False
+        self.last_heartbeat = None
         self.exit()
 
     def exit(self):
@@ -93,6 +94,7 @@ class Broker:
                 self.applied_offset = self.world.controller.offset
         command = c.HeartbeatBroker(self.id, self.epoch, self.applied_offset, False, shutdown, self.failed_directories)
         self.world.do(command)
+        self.last_heartbeat = None if shutdown else command
         self.outbox += self.refused_reports
         self.refused_reports = []
 

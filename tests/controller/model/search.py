@@ -67,7 +67,7 @@ THEMES = {
         "kill {a}, wipe {a}", "kill {a}, lose_disk {a}", "kill {a}, new_id {a}", "power_off {a}, start {a}",
         "kill {a}, fence {a}, register_late {a}, wipe {a}", "stop {a}, register_late {a}, lose_disk {a}",
         "kill {a}, failover, lose_disk {a}", "copy_id {a}", "stop {b}", "stop {b}, stop {c}", "start {b}", "fence {a}",
-        "failover",
+        "failover", "kill {a}, lose_disk {a}, late_heartbeat {a}",
     ),
     "catch-ups": (
         "stop {c}, stop {a}, slow {a}, start {a}", "stop {c}, stop {a}, demote {b}, slow {a}, start {a}", "start {c}",

@@ -138,6 +138,7 @@ class World:
         """A process with a copy of the broker's id, and with a disk of its own, sends its report."""
         self.controller.note_new_fetcher(broker.id)
         broker.heartbeat()
+        broker.heartbeat()
         before = self.versions[-1]
         broker.report_with_registered_epoch(self.new_uuid())
         if self.referees and self.versions[-1] is not before:
@@ -186,6 +187,12 @@ class World:
         if broker.outbox:
             broker.copy_in_transit = broker.outbox[0]
             broker.send()
+
+    def late_heartbeat(self, broker):
+        """One more heartbeat of a process that has ended arrives within its session."""
+        if broker.epoch is None and broker.last_heartbeat and broker.id in self.versions[-1].active:
+            self.do(broker.last_heartbeat)
+            broker.last_heartbeat = None
 
     def deliver_copy(self, broker):
         if broker.copy_in_transit:
