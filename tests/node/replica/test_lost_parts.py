@@ -240,6 +240,15 @@ def test_a_repeated_command_that_its_own_first_part_makes_fail_is_not_denied(ask
     assert told(reply) == ["CONFLICT maybe"]
 
 
+@pytest.mark.parametrize("asked", [2, 3], ids=["second leader", "follower"])
+def test_the_refusal_of_a_repeated_command_is_certain_if_nothing_has_survived(asked, monkeypatch):
+    failover = Failover(monkeypatch, [SMALL, SMALL])
+    failover.keep(0)
+    reply = forward_without_answer(failover, failover.cluster.nodes[asked], "BROKER FENCE 99 request=r")
+    failover.finish()
+    assert told(reply) == ["UNKNOWN_BROKER no"]
+
+
 @pytest.mark.parametrize(("kept", "outcome"), [(0, ("nothing", "NOT_LEADER no")), (1, ("part", "TIMEOUT maybe"))])
 @pytest.mark.parametrize("asked", [2, 3], ids=["second leader", "follower"])
 def test_a_repeated_command_that_a_second_failover_loses_answers_for_both_attempts(asked, kept, outcome, monkeypatch):
