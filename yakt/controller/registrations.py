@@ -18,7 +18,7 @@ from yakt.image.lookups import find_broker
 from yakt.image.row_records import broker_record
 from yakt.image.state import State
 from yakt.metadata import errors
-from yakt.metadata.by_hand import incarnation_by_hand
+from yakt.metadata.by_hand import incarnation_by_hand, is_by_hand, is_kafka_broker
 from yakt.metadata.commands import ChangeBroker, RegisterBroker, RegisterKafkaBroker, UnregisterBroker
 from yakt.metadata.directories import directory_of_broker, is_reserved
 from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION, OFF, SUPPORTED, Levels, kafka_release
@@ -57,7 +57,7 @@ def register(state: State, command: RegisterBroker, context: DecisionContext) ->
             f"a session of {command.session_ms} ms is out of range: {SESSION_MS_MIN} to {SESSION_MS_MAX} are allowed",
             key="session",
         )
-    _check_session(state, command.id, command.incarnation, context)
+    _check_session(state, command, context)
     directory = directory_of_broker(context.settings.cluster_id, command.id)
     _check_directories(state, command.id, (directory,))
     _check_features(state, FEATURES)
@@ -209,7 +209,7 @@ def register_kafka(state: State, command: RegisterKafkaBroker, context: Decision
     if command.cluster_id != context.settings.cluster_id:
         raise errors.inconsistent_cluster_id(command.cluster_id, context.settings.cluster_id)
     _check_id(command.id)
-    _check_session(state, command.id, command.incarnation, context)
+    _check_session(state, command, context)
     if command.is_migrating_zk_broker:
         raise errors.unknown_broker(command.id, state.end_offset, state.broker_ids())
     _check_directories(state, command.id, command.log_dirs)
@@ -231,7 +231,19 @@ def register_kafka(state: State, command: RegisterKafkaBroker, context: Decision
     before = state.brokers.get(command.id)
     if before is not None and before.incarnation != command.incarnation:
         decision.records = chain(assign_to_missing_directory(state, before, command.log_dirs), decision.pieces)
+        if _has_only_new_directories(before, command):
+            decision.pairs["warning"] = (
+                f"all log directories of broker {command.id} are new, so its replicas are probably empty; unless you "
+                "have replaced its disks or formatted its directories again, check that its log.dirs are on a volume "
+                "that is mounted and outlasts its container, and that no other broker has its node.id"
+            )
     return decision
+
+
+def _has_only_new_directories(before: BrokerRow, command: RegisterKafkaBroker) -> bool:
+    """False if no earlier directory is known: BROKER REGISTER invents one, and an old metadata.version stores none."""
+    had_directories = bool(before.directories) and is_kafka_broker(before, command.cluster_id)
+    return had_directories and set(before.directories).isdisjoint(command.log_dirs)
 
 
 # --- both -------------------------------------------------------------------------------------------------------------
@@ -244,14 +256,21 @@ def _check_id(broker_id: int) -> None:
         )
 
 
-def _check_session(state: State, broker_id: int, incarnation: Uuid | None, context: DecisionContext) -> None:
+def _check_session(state: State, command: RegisterBroker | RegisterKafkaBroker, context: DecisionContext) -> None:
     """Refuse another incarnation while the present one has a session: two processes with one id corrupt data."""
-    before = state.brokers.get(broker_id)
-    if before is None or before.incarnation == incarnation:
+    before = state.brokers.get(command.id)
+    if before is None or before.incarnation == command.incarnation:
         return
-    left_s = context.sessions.reserved_s(broker_id, before.epoch, context.now)
-    if left_s > 0:
-        raise errors.duplicate_broker(broker_id, before.epoch, max(1, round(left_s * 1000)))
+    left_s = context.sessions.reserved_s(command.id, before.epoch, context.now)
+    if left_s <= 0:
+        return
+
+    # Two simulated brokers with one id are two processes, like two of Kafka's brokers, and get the same advice.
+    is_kafka_refused = isinstance(command, RegisterKafkaBroker)
+    is_held_by_kafka = is_kafka_broker(before, context.settings.cluster_id)
+    is_made_up = is_by_hand(before.incarnation) or (is_kafka_refused and not is_held_by_kafka)
+    ends_in_ms = max(1, round(left_s * 1000))
+    raise errors.duplicate_broker(command.id, before.epoch, ends_in_ms, is_made_up=is_made_up)
 
 
 def _check_directories(state: State, broker_id: int, directories: tuple[Uuid, ...]) -> None:

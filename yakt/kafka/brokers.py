@@ -55,6 +55,8 @@ def broker_registration(request: wire.BrokerRegistrationRequest, context: Reques
     def respond(results: Sequence[Result]) -> wire.BrokerRegistrationResponse:
         [result] = results
         if isinstance(result, Answer):
+            if "warning" in result.pairs:  # The response has no field for it.
+                context.warn("broker registered with a warning", broker=command.id, reason=result.pairs["warning"])
             return wire.BrokerRegistrationResponse(broker_epoch=number_of(result, "epoch"))
         return wire.BrokerRegistrationResponse(error_code=error_of(result))
 
