@@ -19,12 +19,11 @@ applying Kafka's mapping rules to the subject.
 _SCHEME = "yakt://"
 _UTC_TIME = 0x17
 _OTHER_CA = "it is not signed by a trusted CA"
-_SELF_SIGNED = "it is self-signed"
 _FAULTS = {
     2: _OTHER_CA,
     9: "it is not valid yet",
     10: "it has expired",
-    18: _SELF_SIGNED,
+    18: "it is self-signed",
     19: _OTHER_CA,
     20: _OTHER_CA,
     21: _OTHER_CA,
@@ -34,6 +33,8 @@ _FAULTS = {
     68: "it is signed with SHA-1 or MD5, and has to be issued again with SHA-256",
 }
 """Explanations of verification errors, by OpenSSL's X509_V_ERR_… number."""
+_UNTRUSTED = frozenset({2, 18, 19, 20, 21})
+"""The verification errors that mean that no trusted CA has signed the certificate."""
 
 
 class CertificateTrouble(str):
@@ -42,22 +43,47 @@ class CertificateTrouble(str):
     __slots__ = ()
 
 
+class OwnCertificateRefused(CertificateTrouble):
+    """The other side could not verify the certificate of this side."""
+
+    __slots__ = ()
+
+
+class PeerCertificateRefused(CertificateTrouble):
+    """The other side has presented no certificate, or one that this side could not verify."""
+
+    __slots__ = ()
+
+
+class PeerFromOtherCa(PeerCertificateRefused):
+    """No trusted CA has signed the certificate of the other side."""
+
+    __slots__ = ()
+
+
+class PeerWithoutTls(str):
+    """Why a connection has failed, if the other side does not use TLS."""
+
+    __slots__ = ()
+
+
+WITHOUT_TLS = PeerWithoutTls("it does not use TLS")
 _REASONS = {
-    "CERTIFICATE_EXPIRED": CertificateTrouble("the other side refuses this certificate: it has expired"),
-    "UNKNOWN_CA": CertificateTrouble("the other side refuses this certificate: it does not trust the CA"),
-    "BAD_CERTIFICATE": CertificateTrouble("the other side refuses this certificate"),
-    "CERTIFICATE_UNKNOWN": CertificateTrouble("the other side refuses this certificate"),
+    "CERTIFICATE_EXPIRED": OwnCertificateRefused("the other side refuses this certificate: it has expired"),
+    "UNKNOWN_CA": OwnCertificateRefused("the other side refuses this certificate: it does not trust the CA"),
+    "BAD_CERTIFICATE": OwnCertificateRefused("the other side refuses this certificate"),
+    "CERTIFICATE_UNKNOWN": OwnCertificateRefused("the other side refuses this certificate"),
     "UNSUPPORTED_CERTIFICATE": CertificateTrouble(
         "the other side refuses this certificate: its key usage does not allow this"
     ),
     "CERTIFICATE_REQUIRED": CertificateTrouble("the other side requires a client certificate (mTLS)"),
-    "PEER_DID_NOT_RETURN_A_CERTIFICATE": CertificateTrouble("it has no certificate"),
+    "PEER_DID_NOT_RETURN_A_CERTIFICATE": PeerCertificateRefused("it has no certificate"),
     "UNSUPPORTED_PROTOCOL": "it supports none of the TLS versions that are allowed here",
     "PROTOCOL_VERSION": "it supports none of the TLS versions that are allowed here",
     "HTTP_REQUEST": "it uses plain HTTP instead of TLS",
-    "WRONG_VERSION_NUMBER": "it does not use TLS",
-    "PACKET_LENGTH_TOO_LONG": "it does not use TLS",
-    "RECORD_LAYER_FAILURE": "it does not use TLS",
+    "WRONG_VERSION_NUMBER": WITHOUT_TLS,
+    "PACKET_LENGTH_TOO_LONG": WITHOUT_TLS,
+    "RECORD_LAYER_FAILURE": WITHOUT_TLS,
 }
 """Explanations of handshake failures, by the suffix of OpenSSL's name for the error or for the peer's alert."""
 
@@ -166,11 +192,6 @@ def _address(name: str) -> str | None:
         return None
 
 
-def is_from_other_ca(explanation: str) -> bool:
-    """Whether `explain_tls_error` has found that no trusted CA has signed the other side's certificate."""
-    return explanation.endswith((_OTHER_CA, _SELF_SIGNED))
-
-
 def explain_decoding_error(exc: Exception) -> str:
     """Why Python cannot read a certificate that OpenSSL has verified, and what to do."""
     return (
@@ -180,10 +201,11 @@ def explain_decoding_error(exc: Exception) -> str:
 
 
 def explain_tls_error(exc: OSError) -> str:
-    """Why a connection with TLS failed, in one line."""
+    """Why a connection with TLS failed, in one line. Callers tell the causes apart by the type of the string."""
     if isinstance(exc, ssl.SSLCertVerificationError):
         fault = _FAULTS.get(exc.verify_code, exc.verify_message.rstrip("."))
-        return CertificateTrouble(f"its certificate is refused: {fault}")
+        kind = PeerFromOtherCa if exc.verify_code in _UNTRUSTED else PeerCertificateRefused
+        return kind(f"its certificate is refused: {fault}")
     if isinstance(exc, ssl.SSLEOFError):
         return "it closed the connection"
     if isinstance(exc, ssl.SSLError):
