@@ -21,20 +21,21 @@ from yakt.ops.brokers.broker_links import OtherClusterError
 from yakt.ops.brokers.check.addresses import find_misaddressed, try_addresses
 from yakt.ops.brokers.check.verdict import check_cluster
 from yakt.ops.brokers.check.voter_lists import addresses_to_try
-from yakt.ops.brokers.description import BOOTSTRAP_SERVERS, VOTERS, Doubt, Inspection, Quorum
+from yakt.ops.brokers.description import BOOTSTRAP_SERVERS, PERMISSIONS, VOTERS, Doubt, Inspection, Quorum
 from yakt.ops.brokers.liveness import Liveness
 
 DIFFER, FEW = "broker_voters_differ", "broker_lists_few_voters"
 OFFSETS, TRANSACTIONS = "offsets.topic.replication.factor", "transaction.state.log.replication.factor"
 
 
-def quorum_of(voters=(1, 2, 3), observers=(), age_ms=0, has_addresses=True):
-    """Voter 1 leads, and is at n1:7401."""
+def quorum_of(voters=(1, 2, 3), observers=(), age_ms=0, has_addresses=True, addresses=None):
+    """Voter 1 leads, and is at n1:7401 unless `addresses` has another host and port for it."""
     response = quorum(voters).response
     [topic] = response.topics
     states = tuple(cluster.DescribeQuorumReplicaState(one, last_fetch_timestamp=NOW_MS - age_ms) for one in observers)
     topic = replace(topic, partitions=(replace(topic.partitions[0], observers=states),))
-    nodes = [cluster.DescribeQuorumNode(one, (cluster.DescribeQuorumListener("C", f"n{one}", 7401),)) for one in voters]
+    at = {one: (f"n{one}", 7401) for one in voters} | (addresses or {})
+    nodes = [cluster.DescribeQuorumNode(one, (cluster.DescribeQuorumListener("C", *at[one]),)) for one in voters]
     return Quorum(replace(response, topics=(topic,), nodes=tuple(nodes) if has_addresses else ()))
 
 
@@ -174,6 +175,33 @@ def test_other_names_and_changes_of_the_voters_are_no_false_alarm(key, value, sc
     assert with_lists({key: value}, **scene) == {}
 
 
+@pytest.mark.parametrize("host", ["localhost", "127.0.0.1", "0.0.0.0"])
+def test_combined_servers_may_each_list_themselves_by_a_local_address(host):
+    scene = {"voters": (1, 12, 3), "addresses": {1: (host, 7401)}}
+    assert with_lists({VOTERS: f"1@n1:7401,12@{host}:7401,3@n3:7401"}, **scene) == {}
+    assert with_lists({VOTERS: f"1@n1:7401,12@{host}:7402,3@n3:7401"}, closed=[host], voters=(1, 12, 3)) == {}
+    assert with_lists({VOTERS: f"1@n1:7401,12@n12:7401,3@{host}:7401"}, **scene).keys() == {DIFFER}
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "scene", "advised"),
+    [
+        (VOTERS, "1@n1:7401", {}, "1@HOST:7401,2@n2:7401,3@n3:7401"),
+        (VOTERS, "7@n1:7401", {"voters": (1,)}, "1@HOST:7401"),
+        (BOOTSTRAP_SERVERS, "n2:7401", {"is_dynamic": True}, "HOST:7401,n2:7401,n3:7401"),
+    ],
+)
+def test_a_loopback_address_is_not_advised_for_other_hosts(key, value, scene, advised):
+    [finding] = with_lists({key: value}, addresses={1: ("localhost", 7401)}, **scene).values()
+    assert f"Set {key}={advised} in" in finding["advice"]
+
+
+def test_servers_on_one_machine_are_compared_and_advised_by_their_loopback_addresses():
+    addresses = {1: ("localhost", 7401), 12: ("localhost", 7402)}
+    found = with_lists({VOTERS: "1@localhost:7401,12@localhost:7401"}, voters=(1, 12), addresses=addresses)
+    assert "=1@localhost:7401,12@localhost:7402 in" in found[DIFFER]["advice"]
+
+
 async def test_an_address_counts_as_accepting_only_if_something_listens_there():
     with socket.create_server(("127.0.0.1", 0)) as listening, refusing_address() as closed:
         expected = {Address(*listening.getsockname()): True, closed: False}
@@ -225,6 +253,18 @@ def test_a_high_min_isr_blocks_an_internal_topic_only_before_kafka_3_7():
     ],
 )
 def test_three_replicas_are_no_false_alarm_while_brokers_start_or_once_the_topic_exists(scene):
+    assert blocked({OFFSETS: "3"}, **scene) == {}
+
+
+@pytest.mark.parametrize(
+    "scene",
+    [
+        pytest.param({"doubts": [Doubt(f"topics may be hidden: {PERMISSIONS}", is_lasting=True)]}, id="denied"),
+        pytest.param({"quorum": None}, id="no quorum"),
+    ],
+)
+def test_three_replicas_are_no_alarm_if_the_topic_or_some_brokers_may_be_hidden(scene):
+    assert blocked({OFFSETS: "3"}).keys() == {"offsets_topic_blocked"}
     assert blocked({OFFSETS: "3"}, **scene) == {}
 
 

@@ -8,15 +8,19 @@ that the quorum survives. The same holds for `controller.quorum.bootstrap.server
 A host can have several names, and one name can lead to several voters. So an address that merely differs from the
 quorum's is no evidence. Such an address is reported in two cases: it is the address of another voter, or the command
 cannot connect to it, although it can connect both to the voter and to the broker's entry for the active controller.
+
+A combined server may list itself as localhost, and Kafka describes a static quorum by the list in its leader's own
+file. So unless all servers share one machine, such an entry is not compared, and such a host is not advised.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from yakt.metadata.features import KRAFT_VERSION
 from yakt.metadata.findings import Finding, Risk
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
+from yakt.net.listening import is_loopback
 from yakt.ops.brokers.description import BOOTSTRAP_SERVERS, VOTERS, Description, Inspection, Quorum
 from yakt.queries.check.brokers import brokers_have
 from yakt.queries.in_words import numbers
@@ -51,8 +55,13 @@ def findings(description: Description, inspection: Inspection, named_max: int) -
     differing = {}
     too_few: dict[int, str] = {}
     settings = set()
-    for broker_id, lists in _lists_of_brokers(inspection).items():
-        if lists.voters and not is_dynamic and (errors := list(_errors(lists.voters, quorum, inspection.accepts))):
+    lists_of_brokers = _lists_of_brokers(inspection)
+    is_one_machine = _is_one_machine(quorum, lists_of_brokers.values())
+    for broker_id, lists in lists_of_brokers.items():
+        voters = lists.voters
+        if not is_one_machine and _is_local(voters.get(broker_id)):
+            voters = {**voters, broker_id: None}
+        if voters and not is_dynamic and (errors := list(_errors(voters, quorum, inspection.accepts))):
             differing[broker_id] = f"Broker {broker_id} {', and '.join(errors)}."
         is_combined = broker_id in quorum.fetched_ms  # A new leader announces itself to the voters.
         if is_combined or not (lists.bootstrap_servers or (is_dynamic and lists.voters)):
@@ -70,7 +79,7 @@ def findings(description: Description, inspection: Inspection, named_max: int) -
             differing,
             f"a {VOTERS} that differs from the quorum",
             "While such a voter is the active controller, the broker is fenced, and its partitions can go offline.",
-            _correct_line(VOTERS, quorum),
+            _correct_line(VOTERS, quorum, is_one_machine=is_one_machine),
             named_max,
         )
     if too_few:
@@ -79,9 +88,21 @@ def findings(description: Description, inspection: Inspection, named_max: int) -
             too_few,
             "too short a list of controllers",
             "If the listed voters stop, the broker may not find the next active controller, and is then fenced.",
-            " or ".join(_correct_line(setting, quorum) for setting in sorted(settings)),
+            " or ".join(_correct_line(setting, quorum, is_one_machine=is_one_machine) for setting in sorted(settings)),
             named_max,
         )
+
+
+def _is_local(address: Address | None) -> bool:
+    """Whether the address leads to another server on each machine that uses it."""
+    return address is not None and (address.is_wildcard or is_loopback(address.host))
+
+
+def _is_one_machine(quorum: Quorum, lists_of_brokers: Iterable[_Lists]) -> bool:
+    """Whether all voters have local addresses, and every broker that reveals a list uses such an address."""
+    listed = ([*lists.voters.values(), *lists.bootstrap_servers] for lists in lists_of_brokers)
+    are_brokers_local = all(any(map(_is_local, addresses)) for addresses in listed if addresses)
+    return are_brokers_local and all(map(_is_local, quorum.addresses.values()))
 
 
 def _errors(listed: Mapping[int, Address | None], quorum: Quorum, accepts: Mapping[Address, bool]) -> Iterator[str]:
@@ -146,12 +167,18 @@ def _voters(ids: set[int]) -> str:
     return f"{'voter' if len(ids) == 1 else 'voters'} {numbers(sorted(ids))}"
 
 
-def _correct_line(setting: str, quorum: Quorum) -> str:
+def _correct_line(setting: str, quorum: Quorum, *, is_one_machine: bool) -> str:
     """Controllers before Kafka 3.9 do not report their addresses."""
     entries = []
     for voter in sorted(quorum.fetched_ms):
-        address = quorum.addresses.get(voter, "HOST:PORT")
-        entries.append(f"{voter}@{address}" if setting == VOTERS else str(address))
+        address = quorum.addresses.get(voter)
+        if address is None:
+            advised = "HOST:PORT"
+        elif _is_local(address) and not is_one_machine:
+            advised = f"HOST:{address.port}"
+        else:
+            advised = str(address)
+        entries.append(f"{voter}@{advised}" if setting == VOTERS else advised)
     return printable(f"{setting}={','.join(entries)}")
 
 
