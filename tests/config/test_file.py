@@ -75,6 +75,36 @@ def test_an_advertised_address_is_not_changed() -> None:
     assert config.line.advertised_address(7201) == Address("kafka.example", 9)
 
 
+@pytest.mark.parametrize(
+    ("line", "tables"),
+    [
+        ("retention_ms = 60000", "[log]"),
+        ("broker_session_timeout_ms = 3000", "[controller]"),
+        ('advertised = "n1:7401"', "[peer] or [line] or [http] or [kafka]"),
+    ],
+)
+def test_a_setting_that_is_appended_to_a_file_is_sent_to_its_table(line: str, tables: str) -> None:
+    text = (CONF / "node1.toml").read_text()
+    [message] = faults_of(f"{text}{line}\n")
+    assert f"which belongs to {tables}: move it below that header" in message
+    assert "did you mean" not in message
+
+    header = tables.split()[-1]
+    with_header = text if header in text else f"{text}{header}\n"
+    parse_config(with_header.replace(header, f"{header}\n{line}"), "f")
+
+
+def test_a_key_that_may_be_misplaced_or_shortened_gets_both_suggestions() -> None:
+    [message] = faults_of(SMALL + '[tokens]\nkey = "k"\n')
+    assert "belongs to [tls]" in message
+    assert 'did you mean "key_file"?' in message
+
+
+def test_a_key_of_a_voter_is_not_sent_to_a_table() -> None:
+    [message] = faults_of(SMALL.replace("{ id = 2, ", '{ id = 2, listen = "h:1", '))
+    assert "belongs to" not in message
+
+
 def test_voters_are_found_by_id() -> None:
     cluster = parse_config(SMALL, "f").cluster
     assert {voter.id: voter.address for voter in cluster.voters}[2] == Address("10.0.0.2", 7101)

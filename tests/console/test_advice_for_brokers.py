@@ -1,4 +1,4 @@
-"""A command that reaches no node names `--bootstrap-server` if, and only if, that option can help."""
+"""A command that reaches no node names `--bootstrap-server` or `--server` if, and only if, that option can help."""
 
 import re
 import socket
@@ -9,7 +9,10 @@ import pytest
 
 from tests.support.loopback import refusing_address
 from yakt import cli
+from yakt.client.servers import find_servers
 from yakt.console.connection_options import ConnectionOptions
+from yakt.errors import NotReachedError
+from yakt.shell.cluster import ShellConnection
 from yakt.testing import KafkaCluster
 
 OPTION = "--bootstrap-server"
@@ -51,6 +54,28 @@ def test_without_a_local_node_only_what_brokers_can_answer_names_the_option(clos
 @pytest.mark.parametrize("command", ["roll {file} -- true {{id}}", "reassign plan {file} --balance"])
 def test_the_subcommands_that_take_the_option_name_it(closed_port, error_of, tmp_path, command):
     assert OPTION in error_of(command.format(file=tmp_path / "file"))
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["health", "check", "snapshot save {file}", "roll {file} -- true {{id}}", "reassign plan {file} --balance"],
+)
+def test_a_command_names_the_option_for_other_nodes_only_after_the_default_addresses(
+    closed_port, error_of, tmp_path, monkeypatch, command
+):
+    monkeypatch.setattr("yakt.ops.backup.download.PATIENCE_S", 0)
+    monkeypatch.setattr("signal.signal", lambda *_: None)  # `snapshot save` would replace pytest's handler of SIGTERM.
+    command = command.format(file=tmp_path / "file")
+    assert error_of(command).count(" --server HOST:PORT") == 1
+    with refusing_address() as named:
+        monkeypatch.setenv("YAKT_SERVER", str(named))
+        assert " --server" not in error_of(command)
+
+
+async def test_the_shell_names_the_option_for_other_nodes_after_the_default_addresses(closed_port, nursery):
+    shell = ShellConnection(find_servers(""), "kv", lambda _text, _line: None)
+    with pytest.raises(NotReachedError, match=r"no server answers .* default addresses.* --server HOST:PORT"):
+        await shell.connect(nursery)
 
 
 def test_somebody_who_has_named_a_node_is_not_sent_to_brokers(closed_port, error_of, monkeypatch):

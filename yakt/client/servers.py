@@ -53,6 +53,13 @@ def is_any_named(option: str) -> bool:
     return bool(option or os.environ.get("YAKT_SERVER"))
 
 
+def advise_on_defaults(servers: Sequence[Address]) -> str:
+    """What a command adds to the message that none of these servers answers. Empty unless they are the defaults."""
+    if set(servers) != set(parse_addresses(DEFAULT_SERVERS)):
+        return ""
+    return "; these are the default addresses, so if your nodes have others, name a node with --server HOST:PORT"
+
+
 def are_several_named(servers: Sequence[Address], option: str) -> bool:
     """Whether the user has named several servers."""
     return len(servers) > 1 and is_any_named(option)

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from yakt.client.blocking_connection import BlockingConnection
 from yakt.client.lines import LINE_SIZE_MAX, end_word
 from yakt.client.login import Login
-from yakt.client.servers import Routing, are_several_named, is_any_named, is_voter_check
+from yakt.client.servers import Routing, advise_on_defaults, are_several_named, is_any_named, is_voter_check
 from yakt.console.command_words import TypedCommand, read_command, split_options
 from yakt.console.connection_options import ConnectionOptions
 from yakt.console.exit_status import DONE, NOT_REACHED, TROUBLE, UNKNOWN, USAGE
@@ -193,7 +193,8 @@ def _give_up(command: _Command, printer: Printer, problems: dict[Address, str]) 
             printer.renderer.show_text(fault.encode())
         return USAGE
     told = "; ".join(f"{server}: {problem}" for server, problem in problems.items())
-    complain(f"yakt: no server answers ({told}){'; the list is incomplete' if printer.pages.is_continued else ''}")
+    ending = "; the list is incomplete" if printer.pages.is_continued else advise_on_defaults(command.servers)
+    complain(f"yakt: no server answers ({told}){ending}")
     wrong_ports = _wrong_ports([server for server, problem in problems.items() if problem != "timed out"], command)
     for wrong in wrong_ports:
         complain(f"yakt: {wrong.text}")
@@ -217,7 +218,7 @@ def _advise_brokers(command: _Command, problems: dict[Address, str], wrong_ports
     if is_nothing_there and not is_any_named(command.typed.options.get("--server", "")):
         return (
             "no YAKt node runs at the default addresses; to ask the brokers of any Kafka cluster, give "
-            "--bootstrap-server HOST:PORT, or name a YAKt node with --server HOST:PORT"
+            "--bootstrap-server HOST:PORT"
         )
     return next((wrong.broker_advice for wrong in wrong_ports if wrong.broker_advice), None)
 

@@ -9,7 +9,7 @@ import trio
 from yakt.client.login import Login
 from yakt.client.replies import Reply, parse_line
 from yakt.client.requests import hello_line
-from yakt.client.servers import Routing
+from yakt.client.servers import Routing, advise_on_defaults
 from yakt.client.tls import find_tls
 from yakt.client.trio_connection import TrioConnection
 from yakt.console.every_voter import Verdict, ask_every_voter
@@ -89,7 +89,7 @@ class ShellConnection:
             self._connection = connection
             nursery.start_soon(self._receive, connection)
             return
-        advice = ""
+        advice = advise_on_defaults(self._routing.servers)
         for server in self._routing.servers:
             if wrong := await trio.to_thread.run_sync(diagnose_port, server, self._tls, abandon_on_cancel=True):
                 advice += f". {wrong.text}"

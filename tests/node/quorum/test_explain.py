@@ -96,8 +96,9 @@ def test_a_new_cluster_names_the_node_that_has_not_started() -> None:
     cluster.run(5)
     waits = (
         "new cluster is bootstrapped only when all its nodes have started once, and node 3{} cannot be reached; "
-        "if this cluster had data before, check that the nodes' disks are mounted, and only if the disks are lost, "
-        "use `yakt recover` or `yakt snapshot restore`"
+        "start the other nodes, or check their addresses if they are running; if this cluster had data before, "
+        "first check that the nodes' disks are mounted, and only if the disks are lost, use `yakt recover` or "
+        "`yakt snapshot restore`"
     )
     explainer = cluster.nodes[NodeId(1)].explainer
     assert f"A {waits.format('')}." in explainer.explain_write(None)

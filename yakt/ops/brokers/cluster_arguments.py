@@ -8,7 +8,7 @@ from typing import Any
 
 from yakt.client.blocking_client import BlockingClient
 from yakt.client.replies import ReplyRow
-from yakt.client.servers import parse_addresses
+from yakt.client.servers import advise_on_defaults, parse_addresses
 from yakt.config.arguments import parsed_by
 from yakt.console.connection_options import ConnectionOptions, add_connection_options
 from yakt.console.exit_status import USAGE
@@ -85,7 +85,8 @@ def open_node(arguments: argparse.Namespace) -> Iterator[BlockingClient]:
         try:
             yield client
         except NotReachedError as exc:
-            raise Unreachable(f"{exc}; to ask Kafka's brokers instead, give --bootstrap-server HOST:PORT") from None
+            problem = f"{exc}{advise_on_defaults(options.find_servers())}"
+            raise Unreachable(f"{problem}; to ask Kafka's brokers instead, give --bootstrap-server HOST:PORT") from None
 
 
 def all_rows(client: BlockingClient, command: str, **keys: Any) -> Iterator[ReplyRow]:

@@ -51,6 +51,7 @@ def new_cluster_waits(missing: str) -> str:
     """Explain why nodes without a log elect no leader. `missing` names the nodes that are unreachable."""
     return (
         f"a new cluster is bootstrapped only when all its nodes have started once, and {missing} cannot be "
-        "reached; if this cluster had data before, check that the nodes' disks are mounted, and only if the disks are "
-        "lost, use `yakt recover` or `yakt snapshot restore`"
+        "reached; start the other nodes, or check their addresses if they are running; if this cluster had data "
+        "before, first check that the nodes' disks are mounted, and only if the disks are lost, use `yakt recover` "
+        "or `yakt snapshot restore`"
     )
