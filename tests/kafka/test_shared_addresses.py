@@ -89,6 +89,19 @@ async def test_listeners_of_different_names_or_behind_a_proxy_may_share_an_addre
         assert await codes(nodes) == []
 
 
+async def test_brokers_behind_a_proxy_are_not_reported_with_a_killed_broker_that_had_only_the_proxys_address():
+    async with running() as nodes:
+        await write(nodes)
+        await join(nodes, 13, OUTSIDE="proxy")
+        await join(nodes, 11, INSIDE="b11", OUTSIDE="proxy")
+        await join(nodes, 12, INSIDE="b12", OUTSIDE="proxy")
+        await beat(nodes, 11, 12)
+        assert not nodes.servers[1].service.image.brokers.get(13).fenced
+        assert await codes(nodes) == []
+        await beat(nodes, 13)
+        assert await codes(nodes) == [SHARED]
+
+
 async def test_a_broker_may_take_over_the_address_of_a_killed_one_that_is_not_fenced_yet():
     async with running() as nodes:
         await write(nodes)
