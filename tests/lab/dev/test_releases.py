@@ -49,6 +49,12 @@ def test_without_java(machine: Path) -> None:
     assert "install Java 11 or newer" in refusal("3.9.1")
 
 
+def test_one_line_names_both_java_and_maven_if_both_are_needed(machine: Path) -> None:
+    assert refusal().endswith("default-jre-headless), and Maven for the download of Kafka (apt-get install maven)")
+    install(machine, "mvn", "")
+    assert "Maven" not in refusal()
+
+
 def test_with_an_old_java(machine: Path) -> None:
     install_java(machine, "1.8.0_392")
     assert f"{machine}/java is Java 8, but Kafka 4.4.0 needs more: install Java 17 or newer" in refusal()

@@ -124,9 +124,10 @@ def find_release(version: str | None, say: Callable[[str], None]) -> Release:
 
 def cached_release(version: str, say: Callable[[str], None]) -> Release:
     """Return any release from the cache, even one whose brokers cannot run on YAKt. Raises ConfigError."""
-    java = _find_java(version)
     jars = cache_directory() / version
     complete = jars / ".complete"
+    lacks_maven = not complete.exists() and shutil.which("mvn") is None
+    java = _find_java(version, lacks_maven=lacks_maven)
     if not complete.exists():
         try:
             jars.mkdir(parents=True, exist_ok=True)
@@ -169,10 +170,12 @@ def _home_jars() -> tuple[str, Path] | None:
     raise ConfigError([f"yakt: KAFKA_HOME={home}: {libs} has no kafka_2.13-….jar; set it to an unpacked Kafka"])
 
 
-def _find_java(version: str) -> str:
-    """The path of a Java that can run this release."""
+def _find_java(version: str, *, lacks_maven: bool = False) -> str:
+    """The path of a Java that can run this release. With `lacks_maven`, an error says to install both programs."""
     needed = 17 if int(version.partition(".")[0]) >= 4 else 11
     install = f"install Java {needed} or newer (Debian: apt-get install default-jre-headless)"
+    if lacks_maven:
+        install += ", and Maven for the download of Kafka (apt-get install maven)"
     home = os.environ.get("JAVA_HOME")
     java = shutil.which(f"{home}/bin/java" if home else "java")
     if java is None:
