@@ -30,6 +30,7 @@ BESIDE_THE_MANUAL = (
     "CHANGELOG.md",
     "LICENSE",
     "tools/alerts.yml",
+    "tools/compose/compose.yaml",
     "tools/grafana.json",
     "tools/chart/values.yaml",
     "tools/chart/values-production.yaml",

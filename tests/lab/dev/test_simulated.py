@@ -6,6 +6,7 @@ import socket
 from pathlib import Path
 
 import pytest
+import yaml
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
 
@@ -81,8 +82,8 @@ def test_requests_that_are_sent_without_waiting_do_not_find_what_the_first_one_c
 
 @pytest.mark.slow
 def test_the_manuals_command_for_a_compose_service_advertises_kafka_9092() -> None:
-    [command] = scripts("testing.md", "A service in a Compose file")
-    flags = command.split()[2:]
+    [recipe] = scripts("testing.md", "A service in a Compose file", "yaml")
+    flags = yaml.safe_load(recipe)["services"]["kafka"]["command"].split()[1:]
     at = flags.index("--broker-port") + 1
     shift = free_ports(6) - int(flags[at])
     flags[at] = str(int(flags[at]) + shift)

@@ -1,0 +1,63 @@
+"""The two files of tools/compose agree with each other and with the tested Kafka. tests/containers runs them."""
+
+import os
+import subprocess
+import sys
+import tomllib
+
+import pytest
+import yaml
+
+from tests.kafka.lab.releases import NEWEST
+from tests.support.releases import SOURCES
+
+DIRECTORY = SOURCES / "tools/compose"
+COMPOSE = yaml.safe_load((DIRECTORY / "compose.yaml").read_text())
+CLUSTER = tomllib.loads((DIRECTORY / "node.toml").read_text())["cluster"]
+NODES = {name: service for name, service in COMPOSE["services"].items() if "build" in service}
+BROKERS = {name: service for name, service in COMPOSE["services"].items() if "image" in service}
+
+
+def test_both_files_name_the_newest_tested_kafka():
+    assert [broker["image"] for broker in BROKERS.values()] == [f"apache/kafka:{NEWEST}"] * 3
+    assert CLUSTER["release_version"] == NEWEST.rpartition(".")[0]
+
+
+def test_the_nodes_are_the_voters_of_both_files():
+    hosts = {node["environment"]["YAKT_NODE_ID"]: name for name, node in NODES.items()}
+    assert CLUSTER["voters"] == [{"id": one, "address": f"{host}:7101"} for one, host in hosts.items()]
+    voters = ",".join(f"{one}@{host}:7401" for one, host in hosts.items())
+    for broker in BROKERS.values():
+        assert broker["environment"]["KAFKA_CONTROLLER_QUORUM_VOTERS"] == voters
+        assert broker["environment"]["CLUSTER_ID"] == CLUSTER["id"]
+        assert broker["depends_on"].keys() == NODES.keys()
+
+
+def test_ports_without_logins_are_published_only_on_loopback():
+    published = [port.rpartition(":")[0] for service in COMPOSE["services"].values() for port in service["ports"]]
+    numbers = (7201, 7202, 7203, 7301, 7302, 7303, 9092, 9093, 9094)
+    assert sorted(published) == [f"127.0.0.1:{number}" for number in numbers]
+
+
+def test_each_server_keeps_its_data_on_a_volume_of_its_own():
+    assert COMPOSE["volumes"].keys() == COMPOSE["services"].keys()
+    for name, node in NODES.items():
+        assert f"{name}:/var/lib/yakt" in node["volumes"]
+    for name, broker in BROKERS.items():
+        assert f"{name}:{broker['environment']['KAFKA_LOG_DIRS']}" in broker["volumes"]
+
+
+def test_the_nodes_are_built_from_this_checkout():
+    """The tests in containers cannot run Compose's own build."""
+    for node in NODES.values():
+        context = (DIRECTORY / node["build"]["context"]).resolve()
+        assert context / node["build"]["dockerfile"] == SOURCES.resolve() / "tools/Containerfile"
+
+
+@pytest.mark.processes
+def test_the_file_of_the_nodes_is_valid(tmp_path):
+    command = [sys.executable, "-m", "yakt", "check-config", DIRECTORY / "node.toml"]
+    environment = {**os.environ, "YAKT_NODE_ID": "2"}
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    assert "node 2 of cluster" in done.stdout
