@@ -53,6 +53,13 @@ def test_settings_reach_the_file_and_a_secure_node_has_nothing_to_warn_of(tmp_pa
     assert [*port_warnings(config), lockout_warning(config)] == [None]
 
 
+@pytest.mark.parametrize("values", [{}, {"replicas": 1, "beginAlone": True}])
+def test_the_default_values_get_no_warning_about_the_advertised_address(tmp_path: Path, values: dict[str, Any]) -> None:
+    config = config_of(helm(tmp_path, "template", "yakt", values=values).stdout)
+    assert config.kafka is not None
+    assert [warning for warning in port_warnings(config) if "advertised" in warning] == []
+
+
 def test_another_size_restarts_no_node_and_names_no_node_alone(tmp_path: Path) -> None:
     sums = set()
     for replicas, voters in ((0, 2), (1, 2), (3, 3), (5, 5)):
