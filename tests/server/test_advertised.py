@@ -5,10 +5,12 @@ import socket
 
 import pytest
 
+from tests.controller.cluster import Cluster
 from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
 from yakt.cli import main
 from yakt.config import exposure
 from yakt.ids import ReplicaKey
+from yakt.metadata.records import ControllerEndpoint, RegisterControllerRecord
 from yakt.raft.voters import VoterSet
 from yakt.server.advertised import advertised_troubles
 
@@ -33,10 +35,15 @@ def reasons_of(hosts, advertised, kraft_version=1):
         Voter(number, bytes([number]) * 16, (Endpoint("CONTROLLER", host.strip("[]"), 9093),))
         for number, host in enumerate((advertised, *hosts[1:]), 1)
     )
+    cluster = Cluster()
     if kraft_version:
         voters.read(0, KRaftVersion(1))
         voters.read(1, Voters(listed))
-    return advertised_troubles(voters, lambda voter: f"{hosts[voter - 1]}:710{voter}")
+    else:
+        for voter in listed:
+            point = ControllerEndpoint("CONTROLLER", voter.endpoints[0].host, 9093, 0)
+            cluster.write(RegisterControllerRecord(voter.id, bytes(16), False, (point,), ()))
+    return advertised_troubles(voters, cluster.image, lambda voter: f"{hosts[voter - 1]}:710{voter}")
 
 
 @pytest.mark.parametrize("host", ["localhost", "127.0.0.1"])
@@ -51,13 +58,16 @@ def test_the_advised_address_ends_the_warning_and_the_reason(tmp_path, capsys, h
 
 
 @pytest.mark.parametrize("hosts", ONE_MACHINE)
-def test_a_cluster_on_one_machine_may_advertise_localhost(tmp_path, capsys, hosts):
+def test_a_cluster_on_one_machine_is_not_told_that_it_runs_on_several(tmp_path, capsys, hosts):
     assert warnings_of(tmp_path, capsys, hosts, "localhost:9093") == []
     assert reasons_of(hosts, "localhost") == []
 
 
-def test_brokers_that_use_the_addresses_of_their_own_files_are_not_concerned():
-    assert reasons_of(MACHINES, "localhost", kraft_version=0) == []
+def test_a_static_quorum_has_the_same_reason():
+    [reason] = reasons_of(MACHINES, "localhost", kraft_version=0)
+    assert [reason] == reasons_of(MACHINES, "localhost")
+    assert reasons_of(MACHINES, MACHINES[0], kraft_version=0) == []
+    assert reasons_of(ONE_MACHINE[0], "localhost", kraft_version=0) == []
 
 
 def test_the_name_and_an_address_of_this_machine_are_one_machine(tmp_path, capsys, monkeypatch):

@@ -4,6 +4,10 @@ No request says what is in a broker's file. But a broker fetches the metadata lo
 follows the leader's address from any node. A registration goes only to the address that the broker's own list of
 voters has for the leader's id, under the name of its controller listener. So a wrong list or name shows as a broker
 that fetches, and does nothing else.
+
+The nodes' own `advertised` address can be the mistake too, as behind NAT. In a dynamic quorum, a broker registers at
+that address, but can fetch from its bootstrap servers, so it looks the same as one with a wrong listener name. In a
+static quorum it is the other way round: the broker registers by its own list, and tries to fetch from that address.
 """
 
 import re
@@ -21,6 +25,7 @@ from yakt.metadata.features import kafka_release
 from yakt.metadata.printable import printable
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.settings import ControllerSettings
+from yakt.net.address import Address
 
 SILENT_S = 20.0
 """A broker is reported when it has followed the log for this long without a registration or a heartbeat. A starting
@@ -100,16 +105,41 @@ def why_silent(state: State, voters: Sequence[int], release: Release | None) -> 
         )
     if state.kraft_version and state.voters is not None:
         # A broker looks up the leader's address in the voters' record, by the name of its own listener.
-        names = (point.name for voter in state.voters.voters for point in voter.endpoints)
+        points = [point for voter in state.voters.voters for point in voter.endpoints[:1]]
+        addresses = ", ".join(str(Address(point.host, point.port)) for point in points)
+        name = points[0].name if points else "NAME"
         return (
-            "its controller listener probably has another name than that of the nodes: set "
-            f"controller.listener.names={printable(next(names, 'NAME'))} in its file, and use that name in "
+            f"either it cannot connect to the addresses that the nodes advertise ({printable(addresses)}), or its "
+            "controller listener has another name than that of the nodes. In the first case, set `advertised` in each "
+            "node's table [kafka] to an address that the broker can reach, and restart the nodes one by one. In the "
+            f"second case, set controller.listener.names={printable(name)} in the broker's file, and use that name in "
             "listener.security.protocol.map too"
         )
     return (
         "its file probably has controller.quorum.bootstrap.servers, which this static quorum (kraft.version 0) does "
         "not support, or its list of voters lacks one or has a wrong id: set "
-        f"controller.quorum.voters={voters_property(state, voters)} in its file"
+        f"controller.quorum.voters={voters_property(state, voters)} in its file. If the broker cannot reach "
+        "those addresses, first correct `advertised` in each node's table [kafka], and restart the nodes one by one"
+    )
+
+
+def advertised_address(state: State, node_id: int) -> Address | None:
+    """The address that a node has registered for Kafka's brokers, if it has one."""
+    row = state.controllers.get(node_id)
+    if row is None or not row.record.end_points:
+        return None
+    point = row.record.end_points[0]
+    return Address(point.host, point.port)
+
+
+def why_no_fetch(state: State, leader_id: int) -> str:
+    """The causes, with their remedies, for a broker that registers at the leader without fetching from it."""
+    address = advertised_address(state, leader_id)
+    named = "" if address is None else f" ({printable(str(address))})"
+    return (
+        f"either the broker cannot connect to the address that this node advertises{named}, or the broker is only "
+        "slow or paused. If the broker does not join, set `advertised` in each node's table [kafka] to an address that "
+        "the broker can reach, and restart the nodes one by one"
     )
 
 
@@ -117,12 +147,8 @@ def voters_property(state: State, voters: Sequence[int]) -> str:
     """The right value of `controller.quorum.voters`, with a placeholder for a voter that has not registered."""
     entries = []
     for voter in sorted(voters):
-        row = state.controllers.get(voter)
-        address = "HOST:PORT"
-        if row is not None and row.record.end_points:
-            point = row.record.end_points[0]
-            address = f"[{point.host}]:{point.port}" if ":" in point.host else f"{point.host}:{point.port}"
-        entries.append(f"{voter}@{printable(address)}")
+        address = advertised_address(state, voter) or "HOST:PORT"
+        entries.append(f"{voter}@{printable(str(address))}")
     return ",".join(entries)
 
 
@@ -181,10 +207,16 @@ def refusal_reasons(
 
 
 def heartbeat_advice(settings: ControllerSettings) -> str:
-    """What to do about a broker whose heartbeats are further apart than a session lasts."""
+    """What to do about a broker whose heartbeats are further apart than a session lasts.
+
+    A node cannot tell pauses from a long interval. Pauses come first, because most files have the default interval.
+    """
     session_ms = settings.broker_session_timeout_ms
+    interval_ms = min(2000, session_ms // 4)
     return (
-        f"set broker.heartbeat.interval.ms={min(2000, session_ms // 4)} in its file, or raise the nodes' "
+        "look for long pauses of the broker's process, such as garbage collections, and of its network. If the broker "
+        f"does not pause, but has a longer interval than {interval_ms} ms, set "
+        f"broker.heartbeat.interval.ms={interval_ms} in its file. In both cases, you can instead raise the nodes' "
         f"broker_session_timeout_ms, which is {session_ms}; broker.session.timeout.ms in a broker's file does not "
         "change its session"
     )

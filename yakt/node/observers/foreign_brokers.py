@@ -43,6 +43,7 @@ from yakt.node.observers.foreign_log_keeper import ForeignLogKeeper
 from yakt.node.observers.shared_responses import Request
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.refused_brokers import LOG_KEYS
+from yakt.queries.joining import why_no_fetch
 from yakt.raft import broker_lineage
 from yakt.raft.broker_lineage import Verdict
 from yakt.raft.messages import FetchRequest
@@ -272,11 +273,25 @@ class ForeignBrokers:
         """See `ControllerService.check_broker_lineage`."""
         # A restarted broker knows a leader's id from its disk, so its registration can overtake its first fetch.
         with trio.move_on_after(FIRST_FETCH_WAIT_S):
-            while will_fetch and self._sighting(broker_id) is _Sighting.UNSEEN and self._expects_fetches():
+            while will_fetch and self._awaits_fetch(broker_id):
                 await self._waiting.park()
+
+        # A broker that cannot fetch still registers, and stays fenced, so no refusal would show the mistake.
+        if will_fetch and self._awaits_fetch(broker_id):
+            self._log_missing_fetch(broker_id)
 
         if not self._may_register(broker_id, directories, will_fetch=will_fetch):
             raise errors.invalid_registration(describe_foreign([broker_id]).text)
+
+    def _awaits_fetch(self, broker_id: int) -> bool:
+        return self._sighting(broker_id) is _Sighting.UNSEEN and self._expects_fetches()
+
+    def _log_missing_fetch(self, broker_id: int) -> None:
+        """All brokers share one limit, because a wrong address affects them all, and has the same remedy."""
+        driver = self._driver
+        event = "a broker has sent a registration, but has not fetched the metadata log"
+        hint = why_no_fetch(driver.loader.image, driver.core.me.id)
+        self._log_limiter.log(logger.warning, "no fetch", driver.environment.now(), event, broker=broker_id, hint=hint)
 
     def _may_register(self, broker_id: int, directories: Collection[Uuid], *, will_fetch: bool) -> bool:
         match self._sighting(broker_id):

@@ -38,7 +38,8 @@ class _Expiries:
     last_at: Instant
     count: int = 0
     count_after_one_heartbeat: int = 0
-    """How many of the last sessions in a row had only one heartbeat. Those of a slow or paused broker have more."""
+    """How many of the last sessions in a row had only one heartbeat. A long interval causes that, and so do pauses that
+    follow one another closely."""
     heartbeats: int = 0
     """The heartbeats since the last session has ended."""
     address: str = ""

@@ -101,10 +101,7 @@ def _silence(state: MetadataImage, context: ExplainContext, broker_id: int) -> I
 
 def _repeated_fencing(context: ExplainContext, broker_id: int) -> Iterator[Advice]:
     if context.is_fenced_repeatedly(broker_id):
-        yield Finding(
-            "It has been fenced again and again without a restart. Unless its process or its network pauses, its "
-            f"heartbeats are too far apart: {heartbeat_advice(context.settings)}."
-        )
+        yield Finding(f"It has been fenced again and again without a restart: {heartbeat_advice(context.settings)}.")
 
 
 def _refusal(state: MetadataImage, context: ExplainContext, refused: RefusedBroker) -> Iterator[Advice]:
