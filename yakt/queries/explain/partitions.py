@@ -11,8 +11,10 @@ from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import find_partition, find_topic
 from yakt.metadata.config_keys import split_list
+from yakt.metadata.printable import printable
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, RECOVERING, TOPIC_CONFIG, PartitionRow
+from yakt.net.address import Address
 from yakt.queries import what_if
 from yakt.queries.explain import degraded
 from yakt.queries.explain.advice import (
@@ -92,6 +94,7 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
             yield from _catching_up(state, context, row, ready)
         elif ready:
             yield from _throttles(state, context, row, ready)
+            yield from _replication_listener(state, context, row)
     yield from _reassignment(state, context, row)
     if row.leader != NO_LEADER and (least := _unmet_minimum(state, context, row)):
         are = "1 replica is" if len(row.isr) == 1 else f"{len(row.isr)} replicas are"
@@ -269,7 +272,21 @@ def _catching_up(
         )
     else:
         yield Finding("If that takes long, check the logs of that broker and of the leader.")
+        yield from _replication_listener(state, context, row)
         yield Lookup(f"EXPLAIN broker/{ready[0]}")
+
+
+def _replication_listener(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
+    """Show all listeners of the leader, because a registration does not say which one the followers use."""
+    leader = state.brokers.get(row.leader)
+    if leader is None or not context.sees_brokers or was_registered_by_hand(state, row.leader):
+        return
+    listeners = ",".join(f"{point.name}://{Address(point.host, point.port)}" for point in leader.end_points)
+    yield Finding(
+        f"The leader advertises {printable(listeners)}. Followers fetch from the listener that their "
+        "inter.broker.listener.name names. If they cannot reach that address, or reach another broker there, they "
+        f"never catch up: then correct advertised.listeners in the file of broker {leader.id}, and restart that broker."
+    )
 
 
 def _throttles(
