@@ -69,5 +69,9 @@ class PretendedBroker:
     async def stop(self):
         self._scope.cancel()
 
+    async def shut_down(self):
+        await self.broker.stop()
+        self._scope.cancel()
+
     async def wait_serving(self):
         await until(lambda: self.broker.state == "RUNNING")

@@ -1,8 +1,13 @@
-"""The mistakes. Each changes one line of a correct broker's file; `site.py` fills in the names in braces."""
+"""The mistakes. Each changes one line of a correct file; `site.py` fills in the names in braces.
+
+The file is a broker's, unless the line's key is NODES_ADVERTISED.
+"""
 
 from typing import NamedTuple
 
 HEALTH, CHECK, CHECK_BROKERS, NODES_LOG, BROKERS_LOG = "health", "check", "check --bootstrap-server", "log", "own log"
+EXPLAIN = "explain orders:0"
+NODES_ADVERTISED = "advertised"
 VOTERS = "controller.quorum.voters"
 BOOTSTRAP = "controller.quorum.bootstrap.servers"
 PROTOCOLS = "listener.security.protocol.map"
@@ -24,7 +29,10 @@ class Mistake(NamedTuple):
     """What the source names, if that is not the line's key."""
     replaces: str = ""
     needs_real_broker: bool = False
-    """A pretended broker has no port and no checks of its own file, and does not say why it ends a handshake."""
+    """A pretended broker has no port and no checks of its own file, and does not say why it ends a handshake.
+    It also keeps only one connection for its fetches."""
+    harms_oldest: bool = True
+    """Whether the mistake keeps a broker of the oldest Kafka from serving, and not only one of the newest."""
 
     @property
     def key(self):
@@ -62,6 +70,17 @@ MISTAKES = {
     "another listener name": Mistake("dynamic", "controller.listener.names=CTRL", HEALTH, "broker_not_joining"),
     "no listener name": unheard("controller.listener.names=", "controller.listener.names"),
     "the roles of a combined server": unheard("process.roles=broker,controller", "contains the 'controller' role"),
+    "nodes that advertise an unreachable address in a dynamic quorum": Mistake(
+        "dynamic", f"{NODES_ADVERTISED}={{unreachable}}", HEALTH, "broker_not_joining", needs_real_broker=True
+    ),
+    "nodes that advertise an unreachable address in a static quorum": Mistake(
+        "static",
+        f"{NODES_ADVERTISED}={{unreachable}}",
+        NODES_LOG,
+        "has not fetched",
+        needs_real_broker=True,
+        harms_oldest=False,  # A broker of Kafka 3.9 joins nevertheless.
+    ),
     # Who the broker is
     "a voter's id on a static quorum": unheard("node.id=2", "must not be included in the set of voters"),
     "a voter's id on a dynamic quorum": Mistake("dynamic", "node.id={follower_id}", HEALTH, "broker_has_voter_id"),
@@ -74,6 +93,13 @@ MISTAKES = {
     "another broker's address": Mistake("static", "advertised.listeners={neighbour}", HEALTH, "broker_address_shared"),
     "an address where nothing listens": of_brokers(
         "advertised.listeners={closed_listener}", "broker_address_unreachable"
+    ),
+    "another broker's address for replication": Mistake(
+        "static",
+        "advertised.listeners={own_listener},{neighbours_replication}",
+        EXPLAIN,
+        "inter.broker.listener.name",
+        needs_real_broker=True,
     ),
     "heartbeats further apart than a session": Mistake(
         "static", "broker.heartbeat.interval.ms={beyond_session_ms}", HEALTH, "broker_heartbeats_rare"

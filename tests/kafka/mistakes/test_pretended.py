@@ -26,6 +26,12 @@ async def test_one_command_names_the_setting_and_its_remedy_lets_the_broker_lead
         await until(lambda: [partition.leader for partition in partitions.values()] == [11])
 
 
+@pytest.mark.parametrize("quorum", ["static", "dynamic"])
+async def test_a_roll_of_brokers_and_nodes_gets_no_warning_about_advertised_addresses(quorum, tmp_path, monkeypatch):
+    async with open_site(quorum, tmp_path, 1500, monkeypatch) as site:
+        assert "advertise" not in await site.roll(PretendedBroker, "4.1.1")
+
+
 @pytest.mark.parametrize("name", [name for name, mistake in MISTAKES.items() if mistake.source == BROKERS_LOG])
 def test_the_manual_leads_from_the_brokers_log_to_the_setting_if_it_never_reaches_a_node(name):
     mistake = MISTAKES[name]

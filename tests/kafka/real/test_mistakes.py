@@ -18,14 +18,12 @@ CASES = [
     (name, version)
     for name, mistake in MISTAKES.items()
     for version in (OLDEST, NEWEST)
-    if mistake.key != "release" or version == NEWEST
+    if version == NEWEST or (mistake.key != "release" and mistake.harms_oldest)
 ]
 
 
-@pytest.mark.parametrize(("name", "version"), CASES)
-async def test_one_command_names_the_setting_and_after_its_remedy_the_broker_stores_a_record(
-    name, version, kafka_tools, tmp_path, monkeypatch
-):
+@pytest.fixture
+def real_broker(kafka_tools, tmp_path):
     started = []
 
     class RealBroker:
@@ -49,17 +47,34 @@ async def test_one_command_names_the_setting_and_after_its_remedy_the_broker_sto
             if self.process.state != "down":
                 await self.process.kill()
 
+        async def shut_down(self):
+            self.process.terminate()
+            await self.process.wait_until("down")
+
         async def wait_serving(self):
             await processes.wait_serving([self.process], 300)
 
-    try:
-        async with open_site(MISTAKES[name].quorum, tmp_path, 9000, monkeypatch) as site:
-            broker, diagnosis = await site.make_and_repair(MISTAKES[name], RealBroker, version)
-            print(f"{name} ({version}): {diagnosis}")
-            records = Records(SimpleNamespace(bootstrap=broker.process.address))
-            await in_thread(records.produce, "orders")
-            assert await in_thread(records.read, "orders") == records.acknowledged["orders"]
-            with trio.fail_after(60):
-                await broker.stop()
-    finally:
-        processes.kill_all(started)
+    yield RealBroker
+    processes.kill_all(started)
+
+
+@pytest.mark.parametrize(("name", "version"), CASES)
+async def test_one_command_names_the_setting_and_after_its_remedy_the_broker_stores_a_record(
+    name, version, real_broker, tmp_path, monkeypatch
+):
+    async with open_site(MISTAKES[name].quorum, tmp_path, 9000, monkeypatch) as site:
+        broker, diagnosis = await site.make_and_repair(MISTAKES[name], real_broker, version)
+        print(f"{name} ({version}): {diagnosis}")
+        records = Records(SimpleNamespace(bootstrap=broker.process.address))
+        await in_thread(records.produce, "orders")
+        assert await in_thread(records.read, "orders") == records.acknowledged["orders"]
+        with trio.fail_after(60):
+            await broker.stop()
+
+
+@pytest.mark.parametrize(("quorum", "version"), [("static", NEWEST), ("dynamic", OLDEST)])
+async def test_a_roll_of_brokers_and_nodes_gets_no_warning_about_advertised_addresses(
+    quorum, version, real_broker, tmp_path, monkeypatch
+):
+    async with open_site(quorum, tmp_path, 9000, monkeypatch) as site:
+        assert "advertise" not in await site.roll(real_broker, version)
