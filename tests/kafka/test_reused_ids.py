@@ -138,6 +138,7 @@ async def test_the_log_health_and_explain_say_how_to_free_the_id_of_a_made_up_br
         await ask(nodes, line)
         for text in await said_after_refusals(nodes):
             assert UNREGISTER in text
+            assert "unused node.id" not in text
 
         await ask(nodes, UNREGISTER)
         assert not (await register(nodes, start=2)).error_code

@@ -21,6 +21,7 @@ from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant
 from yakt.image.state import State
 from yakt.metadata.acls import host_of
+from yakt.metadata.errors import MadeUpBrokerError
 from yakt.metadata.features import kafka_release
 from yakt.metadata.printable import printable
 from yakt.metadata.reasons import Reason, ReasonCode
@@ -169,8 +170,11 @@ def silent_reasons(state: State, voters: Sequence[int], silent: Mapping[int, Sil
         )
 
 
-def remedy(state: State, code: str) -> str:
+def remedy(state: State, refusal: RefusedError) -> str:
     """What to do about a refusal whose code is in REMEDIES."""
+    if isinstance(refusal, MadeUpBrokerError):  # Its message says how to free the id.
+        return "Once its id is free, a refused broker registers by itself. Start that broker again if it has exited."
+    code = refusal.code
     if code != "UNSUPPORTED_VERSION":
         return REMEDIES[code]
     level = state.metadata_version
@@ -188,21 +192,22 @@ def is_still_refused(state: State, broker_id: int, refused: RefusedBroker) -> bo
 def refusal_reasons(
     state: State, settings: ControllerSettings, refusals: Mapping[int, RefusedBroker], now: Instant
 ) -> Iterator[Reason]:
-    """One reason for each code with which brokers have been refused lately."""
+    """One reason for each remedy that the brokers need that have been refused lately."""
     # After a crash, the new process is refused until the session of the old one has ended.
     duplicate_s = 2 * settings.broker_session_timeout_ms / 1000
 
-    by_code: dict[str, dict[int, RefusedBroker]] = defaultdict(dict)
+    by_remedy: dict[str, dict[int, RefusedBroker]] = defaultdict(dict)
     for broker_id, refused in refusals.items():
         code = refused.refusal.code
         is_lasting = code in REMEDIES and (code != "DUPLICATE_BROKER" or refused.lasted_s > duplicate_s)
         if is_lasting and now - refused.at < REPORT_S and is_still_refused(state, broker_id, refused):
-            by_code[code][broker_id] = refused
+            by_remedy[remedy(state, refused.refusal)][broker_id] = refused
 
-    for code, brokers in by_code.items():
+    for advice, brokers in by_remedy.items():
         addresses = {broker_id: refused.address for broker_id, refused in brokers.items()}
-        message = printable(brokers[min(brokers)].refusal.message[:_MESSAGE_MAX]).removesuffix(".")
-        text = f"{_named(addresses)} been refused with {code}: {message}. {remedy(state, code).removesuffix('.')}"
+        refusal = brokers[min(brokers)].refusal
+        message = printable(refusal.message[:_MESSAGE_MAX]).removesuffix(".")
+        text = f"{_named(addresses)} been refused with {refusal.code}: {message}. {advice.removesuffix('.')}"
         yield Reason(ReasonCode.BROKER_REFUSED, text)
 
 

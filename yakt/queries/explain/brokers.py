@@ -111,7 +111,7 @@ def _refusal(state: MetadataImage, context: ExplainContext, refused: RefusedBrok
         f"{printable(refusal.message).removesuffix('.')}."
     )
     if refusal.code in REMEDIES:
-        yield Finding(remedy(state, refusal.code))
+        yield Finding(remedy(state, refusal))
     if refusal.code == "UNSUPPORTED_VERSION":
         yield Lookup("FEATURE LIST")
 
