@@ -47,7 +47,7 @@ PARTS = {
     ),
     "brokers": _real(
         "advice broker_configs broker_risks broker_snapshots catching_up config_advice dev dropped_configs files "
-        "broker_setup levels old_clients tools trimmed_log"
+        "broker_setup levels made_up_broker old_clients tools trimmed_log"
     ),
     "mistakes": _real("mistakes"),
     "advice": _real("older_advice pasted_advice"),
@@ -80,6 +80,7 @@ PARTS = {
     "rolls": ("tests/ops/roll/", *_real("bad_restarts handovers older_clusters roll_with_failures rolling_restart")),
     "reassignments": ("tests/ops/reassign/", *_real("reassign reassign_disks")),
     "kubernetes": ("tests/machines/kubernetes/",),
+    "containers": ("tests/containers/",),
     "disks": ("tests/lifecycle/test_full_disks.py", *_real("archives_and_mirrors")),
     "apply": (
         "tests/ops/apply/",
@@ -96,7 +97,7 @@ PARTS = {
     "machines": ("tests/machines/",),
 }
 """The directories and files of each part."""
-_WITH_ONE_WORKER = frozenset({"aging", "degraded", "distance", "faults", "kubernetes", "macos", "suite"})
+_WITH_ONE_WORKER = frozenset({"aging", "containers", "degraded", "distance", "faults", "kubernetes", "macos", "suite"})
 """One test of these parts can keep two cores busy. Beside another test, its servers would miss their timeouts."""
 
 

@@ -48,7 +48,6 @@ def test_each_server_keeps_its_data_on_a_volume_of_its_own():
 
 
 def test_the_nodes_are_built_from_this_checkout():
-    """The tests in containers cannot run Compose's own build."""
     for node in NODES.values():
         context = (DIRECTORY / node["build"]["context"]).resolve()
         assert context / node["build"]["dockerfile"] == SOURCES.resolve() / "tools/Containerfile"

@@ -54,7 +54,7 @@ class Builder:
         """The sandbox image has the same files, so that a guest need not unpack any for it."""
         name = f"{REGISTRY}/python:{python}-slim"
         self._buildah("from", "--name=base", "scratch")
-        self._buildah("add", "base", _base_files(python), "/")
+        self._buildah("add", "base", base_files(python), "/")
         variables = ("PATH=/usr/local/bin:/usr/sbin:/usr/bin", "PIP_NO_INDEX=1", "PIP_FIND_LINKS=/wheels")
         self._buildah("config", *(f"--env={variable}" for variable in variables), "base")
         self._buildah("commit", "--rm", "base", name)
@@ -75,7 +75,7 @@ class Builder:
         self._network.run("buildah", *storage, *words)
 
 
-def _base_files(python):
+def base_files(python):
     """A build reaches no package index, so the base image has the wheels that it needs."""
     wheels = ("flit_core", *dependencies())
 
