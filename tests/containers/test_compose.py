@@ -9,12 +9,14 @@ import pytest
 import yaml
 
 from tests.containers.engine import running_engine
+from tests.kafka.lab.releases import NEWEST
 from tests.support import manual
 from tests.support.polling import eventually
 from tests.support.releases import SOURCES
 
 pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.before_release]
 
+KAFKA_IMAGE = f"apache/kafka:{NEWEST}"
 NODES = ("node1", "node2", "node3")
 BROKERS = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 
@@ -100,7 +102,7 @@ def test_records_can_be_written_as_soon_as_the_readmes_command_returns(engine, p
     unexpected = [text for text in warnings if not text.startswith(("peer cannot be reached", "peer lost"))]
     assert [text.partition(":")[0] for text in unexpected] == ["ports are open to all"] * 3
 
-    engine.type(command.partition("#")[0].replace("up --wait", "down"), cwd=checkout)
+    engine.type(command.partition("end it with: ")[2], cwd=checkout)
     assert engine.run("ss", "-Hltn") == ""
 
 
@@ -135,6 +137,7 @@ def test_the_manuals_section_works_and_no_everyday_event_loses_a_record(engine, 
     down, start_afresh = re.findall(r"`(docker compose down.*?)`", manual.section("kafka.md", "Docker Compose"))
     engine.type(f"{down}\ndocker compose up --wait", cwd=project.directory)
     assert project.compose("logs").count("since clean shutdown file was found") == 3
+    assert "unclean leader election" not in project.compose("logs", *NODES)
     assert_it_works()
 
     engine.type(f"{start_afresh}\ndocker compose up --wait", cwd=project.directory)
@@ -200,13 +203,72 @@ def test_brokers_get_metadata_again_after_the_nodes_have_exchanged_their_address
     pytest.fail("no broker was misled by an outdated address")
 
 
+COMBINED = """
+services:
+  kafka:
+    image: IMAGE
+    ports: ["127.0.0.1:9092:9092"]
+    environment:
+      CLUSTER_ID: c2hvcC1jbHVzdGVyLTAwMQ
+      KAFKA_NODE_ID: 1
+      KAFKA_PROCESS_ROLES: broker,controller
+      KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka:9093
+      KAFKA_CONTROLLER_LISTENER_NAMES: KRAFT
+      KAFKA_LISTENERS: PLAINTEXT://:19092,KRAFT://:9093,HOST://:9092
+      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:19092,HOST://127.0.0.1:9092
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: KRAFT:PLAINTEXT,PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT
+      KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
+      KAFKA_LOG_DIRS: /tmp/logs
+"""
+
+
+def replace_the_controller(theirs, checkout):
+    """The manual's steps 3 to 7, for the service `kafka`. Returns the nodes' file."""
+    steps = manual.section("kafka.md", "Replace the controllers in your own Compose file")
+    ours = yaml.safe_load((checkout / "tools/compose/compose.yaml").read_text())
+    for node in NODES:
+        theirs["services"][node] = ours["services"][node]
+        theirs["services"][node]["build"]["context"] = str(checkout)
+    theirs["volumes"] = {name: {} for name in (*NODES, "kafka")}
+
+    broker = theirs["services"]["kafka"]
+    variables = broker["environment"]
+    [replaced] = re.findall(r"replace (.*) by those of `x-broker`", steps)
+    [taken] = re.findall(r"Take (.*) from `x-broker-settings`", steps, re.DOTALL)
+    broker |= {key: ours["x-broker"][key] for key in re.findall(r"`(\w+)`", replaced)}
+    variables |= {name: ours["x-broker-settings"][name] for name in re.findall(r"`(\w+)`", taken)}
+    [variables["KAFKA_OPTS"]] = re.findall(r"Add `(\S+)` to `KAFKA_OPTS`", steps)
+    variables["KAFKA_LISTENERS"] = variables["KAFKA_LISTENERS"].replace("KRAFT://:9093,", "")
+    variables["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"] += ",CONTROLLER:PLAINTEXT"
+    variables["KAFKA_NODE_ID"] = 4
+    [variables["KAFKA_LOG_DIRS"]] = re.findall(r"`KAFKA_LOG_DIRS` to `(\S+)`", steps)
+    broker["volumes"] = [f"kafka:{variables['KAFKA_LOG_DIRS']}"]
+
+    settings = (checkout / "tools/compose/node.toml").read_text()
+    return re.sub(r"(default_replication|min_insync_replicas) = \d", r"\1 = 1", settings)
+
+
+def test_the_manuals_steps_put_yakt_in_place_of_a_combined_servers_controller(engine, checkout, tmp_path):
+    theirs = yaml.safe_load(COMBINED.replace("IMAGE", KAFKA_IMAGE))
+    directory = tmp_path / "shop"
+    directory.mkdir()
+    (directory / "node.toml").write_text(replace_the_controller(theirs, checkout))
+    (directory / "compose.yaml").write_text(yaml.safe_dump(theirs))
+    with used(engine, directory) as project:
+        project.compose("up", "--wait")
+        eventually(lambda: "fenced=false" in project.compose("exec", "node1", "yakt", "broker", "list"))
+        project.write("orders")
+        project.compose("down")
+        project.compose("up", "--wait")
+        project.assert_all_records_remain("orders")
+
+
 def test_another_container_uses_the_simulated_brokers_of_the_manuals_recipe(engine, checkout, tmp_path):
     [recipe] = manual.scripts("testing.md", "A service in a Compose file", "yaml")
     directory = tmp_path / "recipe"
     directory.mkdir()
     (directory / "compose.yaml").write_text(recipe.replace("PATH", str(checkout)))
-    [image] = re.findall(r"apache/kafka:\S+", (SOURCES / "tools/compose/compose.yaml").read_text())
-    client = ("podman", "run", "--rm", "-i", "--network=recipe_default", image)
+    client = ("podman", "run", "--rm", "-i", "--network=recipe_default", KAFKA_IMAGE)
     options = ("--bootstrap-server", "kafka:9092", "--topic", "orders")
     with used(engine, directory) as project:
         project.compose("up", "--wait")
