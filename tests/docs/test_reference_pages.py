@@ -36,7 +36,7 @@ def test_the_error_codes_are_those_that_a_node_gives() -> None:
     source = "".join(
         path.read_text(encoding="utf-8") for one in packages for path in (ROOT / "yakt" / one).rglob("*.py")
     )
-    assert set(re.findall(r'RefusedError\(\s*"([A-Z_]+)"', source)) == MEANINGS.keys()
+    assert set(re.findall(r'(?:RefusedError|return kind)\(\s*"([A-Z_]+)"', source)) == MEANINGS.keys()
 
 
 def test_the_page_on_the_command_line_has_every_option_that_operators_can_give() -> None:
