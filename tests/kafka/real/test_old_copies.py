@@ -1,5 +1,6 @@
 """The nodes start on old copies of their directories, and their brokers lose no record."""
 
+import json
 import shutil
 
 import pytest
@@ -10,6 +11,7 @@ from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.lab.trimming import fill_until_trimmed, with_small_log
 from tests.kafka.real.restoring import BROKERS, NODES, restore
 from tests.support.polling import eventually
+from yakt import cli
 from yakt.ops.backup.backup_file import read_backup
 from yakt.storage import format as fmt
 
@@ -38,6 +40,19 @@ def return_to(cluster, name, *process_ids):
     for directory in directories(cluster, process_ids):
         shutil.rmtree(directory)
         shutil.copytree(f"{directory}.{name}", directory)
+
+
+def take_snapshots(cluster, *process_ids):
+    """Copy the directories of running processes at one moment, as snapshots of their volumes would."""
+    for process_id in process_ids:
+        cluster.pause(process_id)
+    copy_disks(cluster, "snapshot", *process_ids)
+    cluster.start(*process_ids)
+
+
+def most_recent_log(cluster):
+    logs = [*directories(cluster, NODES), *(broker.data[0] for broker in cluster.processes.brokers.values())]
+    return max(logs, key=lambda directory: read_backup(directory).snapshot_id)
 
 
 def launch(cluster, broker_id):
@@ -128,21 +143,14 @@ def test_a_broker_stays_refused_until_the_advice_is_followed(kafka_tools, tmp_pa
 @pytest.mark.parametrize("was_started", [False, True])
 def test_a_cluster_returns_from_volume_snapshots_of_different_ages(kafka_tools, tmp_path, was_started):
     """The snapshot of broker 11 is older than those of the nodes, and that of broker 12 is newer."""
-
-    def snapshot(*process_ids):
-        for process_id in process_ids:
-            cluster.pause(process_id)
-        copy_disks(cluster, "snapshot", *process_ids)
-        cluster.start(*process_ids)
-
     with running_cluster([NEWEST] * 2, tmp_path, kafka_tools) as cluster:
         records = Records(cluster)
         create(cluster, records, "on-both", 11, 12)
         create(cluster, records, "on-11", 11)
-        snapshot(11)
-        snapshot(*NODES)
+        take_snapshots(cluster, 11)
+        take_snapshots(cluster, *NODES)
         create(cluster, records, "on-12", 12)
-        snapshot(12)
+        take_snapshots(cluster, 12)
         stop(cluster, *NODES, *BROKERS)
         return_to(cluster, "snapshot", *NODES, *BROKERS)
 
@@ -154,11 +162,79 @@ def test_a_cluster_returns_from_volume_snapshots_of_different_ages(kafka_tools, 
             assert log_end(cluster, 11) > log_end(cluster, 12), "this is why only refused brokers are compared"
             source = cluster.broker(12).data[0]
         else:
-            logs = [*directories(cluster, NODES), *(cluster.broker(broker_id).data[0] for broker_id in BROKERS)]
-            source = max(logs, key=lambda directory: read_backup(directory).snapshot_id)
+            source = most_recent_log(cluster)
 
         restore(cluster, [str(source)], tmp_path)
         if was_started:
             stop(cluster, 11)  # The restored metadata lacks its registration.
         cluster.start(*BROKERS)
+        assert_everything_is_served(cluster, records)
+
+
+def roll_back_to_differing_snapshots(cluster, records):
+    """Roll all volumes back. Broker 13 has the oldest snapshot, followed by the nodes, broker 12 and broker 11.
+
+    Each record in `records` is in at least one snapshot, but no broker has all of them.
+    """
+    assignments = {"led-by-11": "11,12", "led-by-12": "12,11"}
+    for topic, replicas in assignments.items():
+        cluster.ask(f"TOPIC CREATE {topic} assignment=[[{replicas}]] config.min.insync.replicas=2")
+    create(cluster, records, "not-on-11", 13, 12)
+    create(cluster, records, "out-of-sync-on-11", 13, 11)
+    records.produce(*assignments)
+
+    # Broker 11 misses records, and cannot fetch them later, because their leader is down by then.
+    stop(cluster, 11)
+    cluster.wait("BROKER SHOW 11", lambda rows: rows[0]["fenced"])
+    records.produce("out-of-sync-on-11")
+    stop(cluster, 13)
+    copy_disks(cluster, "snapshot", 13)
+    cluster.start(11)
+    cluster.wait("BROKER SHOW 13", lambda rows: rows[0]["fenced"])
+    cluster.wait("PARTITION LIST under-replicated=true", lambda rows: all(13 in row["replicas"] for row in rows))
+    cluster.ask("PARTITION ELECT topic=led-by-11")
+
+    take_snapshots(cluster, *NODES)
+    records.produce("not-on-11")
+    take_snapshots(cluster, 12)
+    records.produce("led-by-11", "led-by-12")
+    create(cluster, records, "unknown-to-the-nodes", 12, 11)
+    take_snapshots(cluster, 11)
+
+    cluster.ask("TOPIC CREATE too-late assignment=[[11,12]]")
+    Records(cluster).produce("led-by-11", "led-by-12", "too-late")
+    stop(cluster, *NODES, 11, 12)
+    return_to(cluster, "snapshot", *NODES, 11, 12, 13)
+
+
+@pytest.mark.parametrize(("release", "has_elr"), [(NEWEST, True), (OLDEST, False)])
+def test_brokers_that_start_newest_snapshot_first_keep_the_records_of_all_snapshots(
+    kafka_tools, tmp_path, capsys, release, has_elr
+):
+    """Follows "The brokers' volumes were rolled back too" in docs/empty-disks.md."""
+    with running_cluster([release] * 3, tmp_path, kafka_tools) as cluster:
+        if has_elr:
+            cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
+        records = Records(cluster)
+        roll_back_to_differing_snapshots(cluster, records)
+
+        source = most_recent_log(cluster)
+        assert source == cluster.broker(11).data[0]
+        restore(cluster, [str(source)], tmp_path)
+        capsys.readouterr()
+        assert cli.main(["open", str(source), "partition", "list", "--under-replicated", "--json"]) == 0
+        *rows, _ok = map(json.loads, capsys.readouterr().out.splitlines())
+        saved_isrs = {row["topic"]: row["isr"] for row in rows}
+        cluster.wait("BROKER LIST", lambda rows: all(row["fenced"] for row in rows))
+
+        for broker_id in (11, 12, 13):
+            cluster.start(broker_id)
+            for row in cluster.ask(f"PARTITION LIST leaderless=true broker={broker_id}").rows:
+                topic = row.pairs["topic"]
+                if topic not in saved_isrs or broker_id in saved_isrs[topic]:
+                    cluster.ask(f"PARTITION LEADER {topic}:0 to={broker_id} unclean=true")
+
+        # A replica deletes the records that its leader lacks before it joins the ISR.
+        cluster.wait("PARTITION LIST under-replicated=true", lambda rows: not rows)
+        assert not cluster.ask("PARTITION LIST leaderless=true").rows
         assert_everything_is_served(cluster, records)
