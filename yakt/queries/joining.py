@@ -192,7 +192,7 @@ def is_still_refused(state: State, broker_id: int, refused: RefusedBroker) -> bo
 def refusal_reasons(
     state: State, settings: ControllerSettings, refusals: Mapping[int, RefusedBroker], now: Instant
 ) -> Iterator[Reason]:
-    """One reason for each remedy that the brokers need that have been refused lately."""
+    """The reasons about brokers that have been refused lately: one for each remedy."""
     # After a crash, the new process is refused until the session of the old one has ended.
     duplicate_s = 2 * settings.broker_session_timeout_ms / 1000
 
