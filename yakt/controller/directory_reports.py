@@ -39,8 +39,8 @@ def check_reporter(state: State, broker: BrokerRow, command: AssignDirectories, 
             raise errors.unproven_reporter(broker.id, broker.epoch, why)
 
     # A process that has lost one of several disks creates empty replicas on the remaining ones, and its report looks
-    # like a move between disks. But a process has to fetch the metadata log before it can report anything, and its
-    # dead predecessor sends no heartbeat after that.
+    # like a move between disks. But a process has to fetch the metadata log before it can report anything, and at
+    # most one heartbeat of its dead predecessor can arrive after that.
     has_several_disks = len(broker.directories) > 1
     is_known_to_run = session is not None and session.awaited_heartbeats <= 0
     if has_several_disks and not is_known_to_run and _moves_a_replica(state, broker, command, context):
