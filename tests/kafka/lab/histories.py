@@ -10,10 +10,12 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
+from unittest import mock
 
 from tests.controller.cluster import Cluster
 from tests.controller.kafka_commands import A, B, isr_change
 from tests.controller.typed_lines import command_of
+from yakt.controller import partitions
 from yakt.controller.replay_bugs import FEW_DELETIONS_MAX
 from yakt.errors import RefusedError
 from yakt.image import snapshot
@@ -114,6 +116,10 @@ FAMILIES = {
 }  # fmt: skip
 
 
+def _believe(*_):
+    """Whether a report of directories is believed depends on heartbeats that write nothing, which histories omit."""
+
+
 class Leader(Cluster):
     """A controller without a follower. `written` are the encoded records of the last line, or of the setup."""
 
@@ -143,7 +149,8 @@ class Leader(Cluster):
             self.lead()
         try:
             command = self.command(line.removeprefix("failover, "))
-            self.do(command)
+            with mock.patch.object(partitions, "check_reporter", _believe):
+                self.do(command)
         except RefusedError:
             return False
         self.kinds.update(map(type, getattr(command, "commands", [command])))
