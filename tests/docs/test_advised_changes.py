@@ -120,7 +120,7 @@ async def test_a_node_with_slow_syncs_then_a_second_restore_then_a_full_disk(tmp
         set_fault(node, "free", 3_500_000)
         await ask_until(node, "HEALTH", lambda said: "lower retention_bytes" in str(said["reasons"]))
         log_bytes = size_of_log(data)
-        linked = re.search(r"\| `disk_full` .*\[the leftovers\]\(([\w.]+)#", PAGE)[1]
+        linked = re.search(r"\| `disk_full` .*\[the files that the node has set aside\]\(([\w.]+)#", PAGE)[1]
         deletable = re.search(r"You may delete .*", (Path(__file__).parents[2] / "docs" / linked).read_text("utf-8"))[0]
         names = re.findall(r"`(yakt\.[^`]+)`", deletable)
         spare = {path for name in names for path in data.glob(name.replace("…", "*"))}
