@@ -11,4 +11,6 @@ voters = [
 id = 1
 data = "d"
 """
+OPEN = "[access]\nrequired = false\n"
+"""Lets a node start with ports that other machines can reach."""
 TLS = SMALL + '[tls]\ncertificate = "c.pem"\nkey = "k.pem"\nauthorities = "a.pem"\n'

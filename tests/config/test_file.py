@@ -56,7 +56,7 @@ def test_the_full_example_has_the_defaults() -> None:
 
 def test_defaults() -> None:
     config = parse_config(SMALL + "[http]\n[kafka]\n", "f")
-    assert config.peer == Listener(Address("10.0.0.1", 7101), Address("10.0.0.1", 7101))
+    assert config.peer == Listener(Address("10.0.0.1", 7101), Address("10.0.0.1", 7101), tls=None)
     assert config.line == Listener(Address("127.0.0.1", 7201), Address("127.0.0.1", 7201))
     assert config.http == Listener(Address("127.0.0.1", 7301), Address("127.0.0.1", 7301))
     assert config.kafka == Listener(Address("127.0.0.1", 7401), Address("127.0.0.1", 7401))

@@ -23,6 +23,7 @@ def warnings_of(tmp_path, capsys, hosts, advertised):
     (file := tmp_path / "node.toml").write_text(
         f'[cluster]\nid = "c"\nvoters = [{voters}]\n[node]\nid = 1\ndata = "{tmp_path}/data"\n'
         f'[quorum]\nkraft_version = 1\n[kafka]\nlisten = "0.0.0.0:9093"\nadvertised = "{advertised}"\n'
+        "[access]\nrequired = false\n"
     )
     assert main(["check-config", str(file)]) == 0
     return [line for line in capsys.readouterr().err.splitlines() if "to Kafka brokers and tools" in line]

@@ -114,7 +114,7 @@ async def _warn_of_doubts(service: ReadService) -> None:
 
 def _warn_if_exposed(config: Config) -> None:
     exposed = [str(one.listen) for one in config.listeners.values() if not is_loopback(one.listen.host)]
-    if exposed and not config.access.required:
+    if exposed and not config.access.requires_login:
         logger.warning(
             f"ports are open to all: whoever reaches {' or '.join(exposed)} can read all metadata, and download "
             "it with its SCRAM keys and passwords; listen on 127.0.0.1 unless that is intended"

@@ -149,7 +149,7 @@ def test_settings_that_the_node_does_not_need_may_be_unknown(check):
         ("", [acl()], "name no authorizer", AUTHORIZER + SUPER),
         (SASL + LOGIN, [acl()], "name no authorizer", AUTHORIZER + SUPER),
         (SUPER, [], "suggests an authorizer", "authorizer.class.name=\n"),
-        (AUTHORIZER, [], "would enforce no ACL", SUPER),
+        (AUTHORIZER, [], "would not enforce every ACL", SUPER),
         (SASL + LOGIN + AUTHORIZER, [], "User:admin act as a broker", OPEN),
         (SASL + SCRAM + AUTHORIZER, [], "User:admin act as a broker", SUPER),
         (SASL, [], "PLAIN users are not known", LOGIN),
@@ -299,7 +299,11 @@ def test_keys_from_other_cas_have_a_warning_only_if_brokers_are_asked_for_certif
 
 
 def test_all_warnings_of_the_ordinary_check_are_shown(machine, check):
-    told = check(SECURED.replace("SASL_SSL", "SASL_PLAINTEXT") + "listeners=CTRL://:9093\n", 0)
+    told = check(SECURED.replace("SASL_SSL", "SASL_PLAINTEXT") + "listeners=CTRL://:9093\n", 5)
+    assert "write tls = false in [peer]" in told
+    file = Path("node3001.toml")
+    file.write_text(file.read_text().replace("[peer]\n", "[peer]\ntls = false\n"))
+    told = machine.check(0)
     ordinary = machine.run("check-config node3001.toml", 0).splitlines()[1:]
     assert all(line.partition(": ")[2] in told for line in ordinary if "$.kafka.listen" not in line)
     for words in ("ports are open to all", "[peer] needs no login", "with a SCRAM credential", "see to the warnings"):
@@ -350,14 +354,14 @@ def test_the_printed_variables_reach_a_node_whose_certificate_names_only_its_hos
         assert told.split()[-2:] == ["yakt", "check"]
         checked = subprocess.run(f"{export}; {shlex.join(yakt_command('check'))}", shell=True, capture_output=True)
         assert (checked.returncode, b"code=no_metrics" in checked.stdout) == (5, True), checked
-    assert "enforces none" not in Path("log").read_text()
+    assert "the cluster has ACLs" not in Path("log").read_text()
 
 
 @pytest.mark.slow
 @pytest.mark.processes
-def test_a_node_warns_of_acls_that_it_does_not_enforce(machine):
+def test_a_node_warns_of_acls_if_it_has_no_super_users(machine):
     with migrated(machine, "", acl()):
-        eventually(Path("log").read_text, lambda text: "has ACLs, but this node enforces none" in text)
+        eventually(Path("log").read_text, lambda text: "the cluster has ACLs, so even" in text)
 
 
 @pytest.mark.slow

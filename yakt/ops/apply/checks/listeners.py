@@ -80,8 +80,8 @@ def _of_node(node: Config, protocol: str, *, asks_for_certificate: bool) -> List
     return Listener(
         protocol=protocol,
         mapping=node.tls.principal if node.tls is not None and asks_for_certificate else None,
-        anonymous="" if node.access.required else ANONYMOUS,
-        rules=rules if node.access.required else None,
+        anonymous="" if node.access.requires_login else ANONYMOUS,
+        rules=rules if node.access.requires_login else None,
     )
 
 
