@@ -3,12 +3,22 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 
+from tests.controller import probed_brokers
 from tests.controller.cluster import SESSION_S
+from tests.controller.kafka_commands import partition
 from tests.controller.probed_brokers import ACCEPTED, REFUSED, UNKNOWN, Broker, World
 from yakt.controller import crashes
 from yakt.controller.crashes import PortState
-from yakt.metadata.commands import HeartbeatBroker
+from yakt.controller.registrations import FEATURES
+from yakt.metadata.commands import CreateTopic, FenceBroker, HeartbeatBroker, SetConfigs
+from yakt.metadata.entities import Entity
+from yakt.metadata.features import ELR_LEVEL, ELR_VERSION, METADATA_VERSION, RELEASES
+from yakt.metadata.recommended import SKIPPED_MARKER_RELEASES
+from yakt.metadata.records import BrokerRegistrationChangeRecord, FeatureLevelRecord
+from yakt.queries.explain import ExplainContext
+from yakt.queries.explain.brokers import explain_broker
 
 # --- what can make a live broker look dead
 
@@ -268,3 +278,96 @@ def test_a_distant_broker_that_reconnects_is_not_fenced():
         world.wait(3)
         world.beat(*world.brokers)
     assert world.early == []
+
+
+# --- brokers that skip the transaction markers of a partition without a leader
+
+
+def with_eligible_replica(monkeypatch, *, release="4.4", has_transactions=True, count=3):
+    """Broker 0 leads alone, and broker 1 was shut down, so its replica is eligible."""
+    most = max(level for level, name in RELEASES.items() if name == release)
+    features = [replace(one, max_supported_version=most) if one.name == METADATA_VERSION else one for one in FEATURES]
+    monkeypatch.setattr(probed_brokers, "FEATURES", tuple(features))
+    world = World(count)
+    cluster = world.cluster
+    cluster.write(FeatureLevelRecord(METADATA_VERSION, ELR_LEVEL), FeatureLevelRecord(ELR_VERSION, 1))
+    world.fail_over()
+    world.beat(*world.brokers)
+    cluster.do(CreateTopic("t", assignment=((0, 1),), configs=(("min.insync.replicas", "2"),)))
+    if has_transactions:
+        cluster.topic("__transaction_state", [2])
+    cluster.do(FenceBroker(1))
+    world.disconnect(world.brokers[1])
+    world.run(2)
+    assert (partition(cluster).isr, partition(cluster).elr) == ((0,), (1,))
+    return world
+
+
+@pytest.mark.parametrize("release", SKIPPED_MARKER_RELEASES)
+def test_a_partition_keeps_its_crashed_leader_until_the_session_ends_and_its_eligible_replica_is_back(
+    monkeypatch, release
+):
+    world = with_eligible_replica(monkeypatch, release=release)
+    leader_epoch = partition(world.cluster).leader_epoch
+    world.crash(world.brokers[0])
+    world.run(1)
+    world.beat(world.brokers[1])
+    assert world.fenced() == set()
+    world.run(4)
+    assert (world.fenced(), world.early) == ({0}, [])
+    assert (partition(world.cluster).leader, partition(world.cluster).leader_epoch) == (1, leader_epoch + 1)
+
+
+@pytest.mark.parametrize(
+    "case", ["old release", "no transactions", "eligible replica runs", "no eligible replica", "another broker crashes"]
+)
+def test_a_crashed_broker_is_fenced_early_if_waiting_would_save_no_marker(monkeypatch, case):
+    release = "4.2" if case == "old release" else "4.4"
+    world = with_eligible_replica(monkeypatch, release=release, has_transactions=case != "no transactions")
+    if case == "eligible replica runs":
+        world.beat(world.brokers[1])
+    elif case == "no eligible replica":
+        world.cluster.do(SetConfigs(Entity("topic", "t"), (("min.insync.replicas", "1"),)))
+    crashed = world.brokers[2 if case == "another broker crashes" else 0]
+    world.crash(crashed)
+    world.wait(0.1)
+    assert world.early == [crashed.id]
+    assert crashed.id in world.fenced()
+
+
+def test_an_eligible_replica_in_a_directory_that_its_broker_lacks_does_not_count_as_a_successor(monkeypatch):
+    world = with_eligible_replica(monkeypatch)
+    cluster = world.cluster
+    world.beat(world.brokers[1])
+    cluster.write(BrokerRegistrationChangeRecord(1, world.brokers[1].epoch, log_dirs=(cluster.new_uuid(),)))
+    world.fail_over()
+    assert world.detector.would_skip_markers(0)
+
+
+def test_an_eligible_replica_whose_fencing_is_under_way_does_not_count_as_a_successor(monkeypatch):
+    world = with_eligible_replica(monkeypatch, count=5)
+    world.beat(world.brokers[1])
+    assert not world.detector.would_skip_markers(0)
+    world.cluster.active.sessions.end_by_crash(1, world.now)
+    assert world.detector.would_skip_markers(0)
+
+
+def test_the_decision_about_markers_reads_only_partitions_with_eligible_replicas(monkeypatch):
+    world = with_eligible_replica(monkeypatch)
+    for method in ("keys_of", "of_broker", "rows"):
+        monkeypatch.setattr(type(world.cluster.image.partitions), method, None)
+    assert world.detector.would_skip_markers(0)
+
+
+def test_explain_does_not_promise_crash_detection_for_a_broker_that_would_keep_its_session(monkeypatch):
+    world = with_eligible_replica(monkeypatch)
+
+    def explain():
+        cluster = world.cluster
+        known = {"sessions": cluster.active.sessions, "crashes": world.detector, "now": world.now}
+        context = ExplainContext(settings=cluster.settings, leader="", describe_offset=str, **known)
+        return str(explain_broker(cluster.image, context, 0))
+
+    assert "Crash detection does not apply to it now" in explain()
+    world.beat(world.brokers[1])
+    assert "Crash detection works for it" in explain()
