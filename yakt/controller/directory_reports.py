@@ -9,8 +9,9 @@ believes such a report, which does harm in two ways:
   could recognize that replica, so it can be elected, and the other replicas delete their records.
 - A healthy broker's replicas are assigned to a directory that it does not have, which takes them offline.
 
-A refusal loses nothing, because a broker repeats its report until it is accepted. A restarted process succeeds once it
-has registered. Fenced brokers are no exception, since crash detection fences the predecessor at once.
+A broker repeats its report until it is accepted, and a restarted process succeeds once it has registered. Fenced
+brokers are no exception, since crash detection fences the predecessor at once. But each refusal makes the broker pause
+for up to 10 s, so its replicas may catch up before the next report. `rebuilt_replicas` lets them lead nevertheless.
 
 The evidence from heartbeats is in the sessions. A new leader starts without it, and so refuses more reports, not fewer.
 """

@@ -75,7 +75,7 @@ def checked_history(text):
     allowed = dict.fromkeys(FAULTS, ids)
     for name, method in inspect.getmembers(World, inspect.isfunction):
         *_, parameter = inspect.signature(method).parameters
-        if parameter in numbers and not name.startswith("_"):
+        if parameter in numbers and not name.startswith("_") and name != "leaders":
             allowed[name] = numbers[parameter]
     for step in history.steps:
         if step.name not in allowed:

@@ -70,6 +70,9 @@ class Broker:
         self.applied_offset = -1
         self.outbox = []
         self.refused_reports = []
+        self.reports_paused_until = 0
+        self.failed_requests = []
+        """The AlterPartition requests that have failed as a whole. Kafka repeats them."""
         self.fetching_from = None
         self.failed_directories = ()
         for replica in self.replicas:
@@ -95,8 +98,11 @@ class Broker:
         command = c.HeartbeatBroker(self.id, self.epoch, self.applied_offset, False, shutdown, self.failed_directories)
         self.world.do(command)
         self.last_heartbeat = None if shutdown else command
-        self.outbox += self.refused_reports
-        self.refused_reports = []
+        self.outbox += self.failed_requests
+        self.failed_requests = []
+        if self.world.now >= self.reports_paused_until:
+            self.outbox += self.refused_reports
+            self.refused_reports = []
 
     def _connect(self):
         """Begin to fetch the metadata log, at the start and after each failover."""
@@ -106,16 +112,24 @@ class Broker:
             controller.note_new_fetcher(self.id)
 
     def report_early(self):
-        """A process that has not registered yet reads the metadata too, and reports with the epoch that it finds."""
+        """A process that has not registered yet reads the metadata too, and reports with the epoch that it finds.
+
+        The process ignores its pause here, so that an early report is tried in every state.
+        """
         if self.incarnation is not None and self.epoch is None and self.fault.learns and self.fault.sends:
             self._connect()
-            self.report_with_registered_epoch(self.directory)
+            if not self.report_with_registered_epoch(self.directory):
+                self._pause_reports()
+
+    def _pause_reports(self):
+        """As in Kafka's AssignmentsManager, the pause also holds back new reports, and outlasts the registration."""
+        self.reports_paused_until = self.world.now + self.world.setup.report_pause_s
 
     def report_with_registered_epoch(self, directory):
+        """Returns False if the report was refused."""
         rows = self.world.versions[-1].rows
         assigned = tuple((directory, *row.key) for row in rows if row.directory_on(self.id) != directory)
-        if assigned:
-            self.world.do(c.AssignDirectories(self.id, self.registered_epoch, assigned))
+        return not assigned or self.world.do(c.AssignDirectories(self.id, self.registered_epoch, assigned)) is not None
 
     def _register(self):
         if self.is_registration_late:
@@ -147,7 +161,8 @@ class Broker:
             if directory != self.directory and (before is None or directory != before.directory_on(self.id)):
                 assigned.append((self.directory, *row.key))
         if assigned:
-            self.outbox.append(c.AssignDirectories(self.id, self.epoch, tuple(assigned)))
+            queue = self.refused_reports if self.world.now < self.reports_paused_until else self.outbox
+            queue.append(c.AssignDirectories(self.id, self.epoch, tuple(assigned)))
 
     def fetch(self, is_slow):
         for number, replica in enumerate(self.replicas):
@@ -157,6 +172,14 @@ class Broker:
             leader = source.replicas[number]
             if leader.is_leader and source.fault.serves and leader.row.leader_epoch == row.leader_epoch:
                 replica.fetch(leader, self.world.now, is_slow)
+
+    def fetch_as_copy(self):
+        """A second process with this broker's id and epoch has copied all records. The leaders credit this broker."""
+        for leader in self.world.leaders():
+            if leader.broker is not self and leader.broker.fault.serves:
+                copy = Replica(self, leader.ledger)
+                copy.log = list(leader.log)
+                leader.note_fetch(copy, self.world.now)
 
     def request_isr(self, change):
         """As in Kafka's AlterPartitionManager, the unsent changes of different partitions share a request."""
@@ -173,6 +196,9 @@ class Broker:
         answer = self.world.do(request)
         if answer is None and isinstance(request, c.AssignDirectories):
             self.refused_reports.append(request)
+            self._pause_reports()
+        if answer is None and isinstance(request, c.AlterPartitions):
+            self.failed_requests.append(request)
         if answer and isinstance(request, c.AlterPartitions):
             for change, response in zip(request.changes, answer["partitions"], strict=True):
                 self.replicas[change.partition].note_response(change, response, self.world.now)

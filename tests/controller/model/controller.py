@@ -120,6 +120,12 @@ class YaktController:
         if hasattr(self.active.sessions, "note_new_fetcher"):  # Releases up to 0.14.0 lack it.
             self.active.sessions.note_new_fetcher(broker_id)
 
+    def serves_empty_log(self, broker_id):
+        """Whether a process with this id gets metadata from offset 0."""
+        if not hasattr(self.active, "refusal_of_empty_log"):  # Releases up to 0.15.0 lack it.
+            return True
+        return self.active.refusal_of_empty_log(broker_id, self.world.now) is None
+
     def begin_tick(self):
         """Without these checks, the controller would take a whole tick for a pause of its own."""
         self.active.sessions.check(self.world.now - TICK_S / 2)

@@ -23,6 +23,8 @@ class Setup(NamedTuple):
     """The brokers' replica.lag.time.max.ms."""
     disks: int = 2
     """The number of log directories of each broker: 1 or 2."""
+    report_pause_s: int = 10
+    """How long a broker sends no report of directories after a refused one. Kafka's pause grows from 0.1 s to 10 s."""
 
     @property
     def broker_ids(self):

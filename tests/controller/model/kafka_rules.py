@@ -42,6 +42,10 @@ class KafkaController:
     def note_new_fetcher(self, broker_id):
         """Nor does Kafka draw one from a new connection."""
 
+    def serves_empty_log(self, broker_id):
+        """Kafka gives its metadata to any process."""
+        return True
+
     def begin_tick(self):
         """Kafka's sessions use the plain clock."""
 

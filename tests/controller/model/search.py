@@ -67,7 +67,8 @@ THEMES = {
         "kill {a}, wipe {a}", "kill {a}, lose_disk {a}", "kill {a}, new_id {a}", "power_off {a}, start {a}",
         "kill {a}, fence {a}, register_late {a}, wipe {a}", "stop {a}, register_late {a}, lose_disk {a}",
         "kill {a}, failover, lose_disk {a}", "copy_id {a}", "stop {b}", "stop {b}, stop {c}", "start {b}", "fence {a}",
-        "failover", "kill {a}, lose_disk {a}, late_heartbeat {a}",
+        "failover", "kill {a}, lose_disk {a}, late_heartbeat {a}", "kill {a}, wipe {a}, fence {a}, wait 4",
+        "kill {a}, wipe {a}, fence {a}, cut {a}, wait 4, failover, reconnect {a}", "slow {a}, copy_id {a}, kill {b}",
     ),
     "catch-ups": (
         "stop {c}, stop {a}, slow {a}, start {a}", "stop {c}, stop {a}, demote {b}, slow {a}, start {a}", "start {c}",
@@ -133,6 +134,7 @@ def random_history(seed):
         steps += [Step(step.name, step.number, chance.random() < hurry) for step in parse_steps(text)]
     on_dropped = chance.randrange(2) if auto_demotion and setup.partitions == 3 else 0
     setup = setup._replace(on_dropped=on_dropped, lag_s=chance.choice((10, 30, 30)), disks=chance.choice((1, 2, 2)))
+    setup = setup._replace(report_pause_s=chance.choice((0, 10, 10)))
     return History(setup, tuple(steps))
 
 
@@ -190,7 +192,7 @@ def _simplifications(history):
     for size in (4, 2, 1):
         for start in range(len(steps) - size + 1):
             yield History(setup, steps[:start] + steps[start + size :])
-    for name in ("partitions", "unclean", "on_dropped", "auto_demotion", "elr", "lag_s", "disks"):
+    for name in ("partitions", "unclean", "on_dropped", "auto_demotion", "elr", "lag_s", "disks", "report_pause_s"):
         value = Setup._field_defaults[name]
         if getattr(setup, name) != value:
             yield History(setup._replace(**{name: value}), steps)

@@ -135,7 +135,11 @@ class World:
         broker.is_registration_late = True
 
     def copy_id(self, broker):
-        """A process with a copy of the broker's id, and with a disk of its own, sends its report."""
+        """A process with a copy of the broker's id, and with a disk of its own, sends its report.
+
+        If the broker runs and the copy gets metadata, the copy also fetches the next record from the leaders. Beside
+        a fenced broker, it would register instead, and so be a restart with an empty disk.
+        """
         self.controller.note_new_fetcher(broker.id)
         broker.heartbeat()
         broker.heartbeat()
@@ -143,6 +147,11 @@ class World:
         broker.report_with_registered_epoch(self.new_uuid())
         if self.referees and self.versions[-1] is not before:
             raise ViolationError("a process with a copied id has changed a partition")
+
+        is_running = broker.epoch is not None and broker.id in self.versions[-1].active
+        if is_running and self.controller.serves_empty_log(broker.id):
+            self.write()
+            broker.fetch_as_copy()
 
     def fail_directory(self, broker):
         """The directory with the replicas is offline until the next start. Without another, the broker would exit."""
@@ -156,12 +165,16 @@ class World:
         broker.fault = HEALTHY
         broker.heartbeat()
 
+    def reconnect(self, broker):
+        """Like `repair`, but the broker's next heartbeat is not due yet."""
+        broker.fault = HEALTHY
+
     # --- steps: single messages, which also get through a fault
 
     def write(self):
         """Each broker that takes itself for a leader appends a record."""
         self._serial += 1
-        for leader in self._leaders():
+        for leader in self.leaders():
             if leader.broker.fault.appends:
                 leader.append(self._serial, self.now)
 
@@ -247,7 +260,7 @@ class World:
         for referee in self.referees:
             referee.promise.note_damage(broker.id)
 
-    def _leaders(self):
+    def leaders(self):
         return [replica for broker in self.brokers.values() for replica in broker.replicas if replica.is_leader]
 
     def _confirm_new_leaders(self):
@@ -292,7 +305,7 @@ class World:
         self.controller.end_tick()
         self.sign_referee.check()
         if self.now % self.lag_check_s == 0:
-            for leader in self._leaders():
+            for leader in self.leaders():
                 leader.drop_lagging(self.now)
         self._exchange()
         for referee in self.referees:
@@ -314,7 +327,8 @@ class World:
             if self.now >= deadline:
                 raise ViolationError(f"after healing, {problem}")
             self._tick()
-            if self.versions[-1].active == {one: broker.epoch for one, broker in self.brokers.items()}:
+            are_active = self.versions[-1].active == {one: broker.epoch for one, broker in self.brokers.items()}
+            if are_active and not any(broker.refused_reports for broker in self.brokers.values()):
                 self._elect_by_hand()
 
     def _elect_by_hand(self):
