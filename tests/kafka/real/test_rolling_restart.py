@@ -146,6 +146,38 @@ async def roll_under_writes(directory, servers, nursery, bootstrap, *options):
     return rolls.values("round", "ids")
 
 
+@BEFORE_RELEASE
+async def test_a_shorter_retention_reaches_only_one_broker_until_it_is_corrected_or_accepted(kafka_tools, tmp_path):
+    async with combined_servers(kafka_tools(NEWEST), tmp_path, 3, 0, SETTINGS) as kafka:
+        by_id, token = {server.id: server for server in kafka.servers}, trio.lowlevel.current_trio_token()
+        bootstrap = ",".join(f"127.0.0.1:{port}" for port in kafka.broker_ports)
+        await create_orders(kafka.tools, bootstrap)
+
+        async def restart(hours, server_id):
+            server = by_id[server_id]
+            server.terminate()
+            await server.wait_until("down")
+            server.more = {**server.more, "log.retention.hours": hours}
+            server.start(kafka.nursery)
+
+        async def roll(hours, *options):
+            from_thread = partial(trio.from_thread.run, restart, hours, trio_token=token)
+            return await trio.to_thread.run_sync(rolls.run, from_thread, *options)
+
+        with Rolls(tmp_path, by_id, "--bootstrap-server", bootstrap, "--canary", "0") as rolls:
+            assert await roll("1") == 5
+            [[first]], [reason] = rolls.values("round", "ids"), rolls.values("stopped", "reason")
+            assert f"broker {first} keeps less since its restart: log.retention.ms is 1 hour instead of 7" in reason
+            assert (await roll("1"), rolls.values("round", "ids")) == (5, [])
+            _, (*partitions, _) = await ask(bootstrap, "partition", "list", "--topic", "orders")
+            assert {row["leader"] for row in partitions} == by_id.keys() - {first}
+
+            await restart("168", first)
+            assert (await roll("1"), rolls.values("restarted", "id")) == (5, [first])
+            assert await roll("1", "--accept", "log.retention.hours") == 0
+            assert len(rolls.values("round", "ids")) == 1
+
+
 @pytest.mark.parametrize(("version", "kraft_version"), [(OLDEST, 0), (NEWEST, 1)])
 @BEFORE_RELEASE
 async def test_combined_servers_are_rolled_under_writes_but_not_while_one_is_down(

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from tests.ops.brokers.descriptions import NOW_MS, described, quorum
 from tests.ops.brokers.tails import Tail
+from yakt.kafka.client import KafkaError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import configs, list_offsets, replicas, topics
 from yakt.metadata.features import ELR_VERSION
@@ -20,6 +21,7 @@ from yakt.ops.brokers.description import REPLICA_LAG, TIERED_STORAGE, Doubt
 from yakt.ops.brokers.liveness import Liveness
 from yakt.ops.roll import rolling
 from yakt.ops.roll.report import Report
+from yakt.ops.roll.retentions import RetentionGuard
 from yakt.ops.roll.roll_file import Entry, open_roll_file
 from yakt.ops.roll.rounds import Rules
 
@@ -55,6 +57,7 @@ class ModelBrokers:
         self.voters, self.lag_ms, self.minimums, self.uncommitted_until = (1,), {}, {}, {}
         self.port_refused, self.silent = trio.Event(), {}
         self.eligible = {}
+        self.hides_retention = set()  # These brokers do not answer the question for their retentions.
         self.tiered = set()  # These brokers have tiered storage once they have restarted.
 
         async def run_commands(restarts, *_):
@@ -78,15 +81,16 @@ class ModelBrokers:
         monkeypatch.setattr("yakt.ops.roll.roll_file.sync_file", lambda _: None)
         monkeypatch.setattr("yakt.ops.roll.roll_file.sync_path", lambda _: None)
 
-    async def roll(self, kill_after_s=inf, canary_s=None, timeout_s=10, only="brokers", **rules):
+    async def roll(self, kill_after_s=inf, canary_s=None, timeout_s=10, only="brokers", accept=(), **rules):
         """Returns "finished", "killed", or why the roll has stopped."""
         report = Report(as_json=True)
         report.output.write = lambda line: self.rows.append(json.loads(line))
         with open_roll_file(self.path) as file, trio.move_on_after(kill_after_s):
+            guard = RetentionGuard(self, file, report, accept, rules.get("skip", ()))
             try:
                 await rolling.Roll(
                     prober=self, file=file, report=report, rules=Rules(only, **rules), command=[],
-                    timeout_s=timeout_s, pause_s=0, canary_s=canary_s,
+                    timeout_s=timeout_s, pause_s=0, canary_s=canary_s, guard=guard,
                 ).run()  # fmt: skip
             except rolling.StoppedError as exc:
                 return str(exc)
@@ -192,7 +196,10 @@ class ModelBrokers:
     async def ask_broker(self, broker, _api, request):
         """Answer DescribeConfigs or ListOffsets."""
         if isinstance(request, configs.DescribeConfigsRequest):
-            retention = configs.DescribedConfig("log.retention.hours", "168")
+            if broker in self.hides_retention or broker in self._down():
+                raise KafkaError("no answer")
+            hours = "1" if self.faults.get(broker) == "keeps less" else "168"
+            retention = configs.DescribedConfig("log.retention.hours", hours)
             return configs.DescribeConfigsResponse(results=(configs.DescribeConfigsResult(configs=(retention,)),))
         results = []
         for asked in request.topics[0].partitions:

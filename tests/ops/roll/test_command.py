@@ -226,6 +226,20 @@ def test_an_address_after_the_dashes_does_not_roll_the_default_cluster(tmp_path,
     assert "--bootstrap-server comes after --" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        (["--", "true", "{id}", "--accept", "log.retention.ms"], "--accept comes after --"),
+        (["--accept", "retention.ms", "--", "true", "{id}"], "use log.cleanup.policy, log.retention.ms"),
+    ],
+)
+def test_a_misplaced_or_misspelled_accept_is_explained(tmp_path, capsys, monkeypatch, words, said):
+    monkeypatch.setattr("yakt.ops.roll.command.open_links", lambda *_: pytest.fail("the roll connects"))
+    with closed_port() as address, pytest.raises(SystemExit):
+        cli.main(["roll", str(tmp_path / "roll"), "--bootstrap-server", address, *words])
+    assert said in capsys.readouterr().err
+
+
 def test_the_command_can_have_options_with_the_names_of_the_rolls(rolls):
     rolls.command = ["sh", "-c", 'echo {id} --dry-run "$@"; exit 1', "sh", "--only", "{id}", "--timeout", "3"]
     assert rolls.run(pytest.fail, "--only", "12") == 5

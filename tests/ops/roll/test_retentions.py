@@ -1,5 +1,6 @@
 """A roll in this process asks simulated brokers for their retentions, or lets the guard of `yakt apply` do so."""
 
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -47,7 +48,7 @@ def roll(cluster, directory, *, only="11", guard=None, while_down=lambda: None, 
     return status
 
 
-def test_a_roll_alone_warns_of_a_shorter_retention_even_if_the_broker_calls_it_stored(
+def test_a_roll_alone_stops_at_a_shorter_retention_even_if_the_broker_calls_it_stored(
     cluster, tmp_path, monkeypatch, capfd
 ):
     read = retentions.retentions_in
@@ -61,11 +62,36 @@ def test_a_roll_alone_warns_of_a_shorter_retention_even_if_the_broker_calls_it_s
         cluster.client.ask("CONFIG SET", "broker/", **{"log.retention.bytes": 10**9})
         monkeypatch.setattr(retentions, "retentions_in", with_override)
 
-    assert roll(cluster, tmp_path, while_down=shorten) == 0
-    warning, of_stored = [line for line in capfd.readouterr().err.splitlines() if "keeps less" in line]
-    assert "broker 11 keeps less since its restart: log.retention.ms is 1 day instead of 30 days" in warning
-    assert "log.retention.bytes" in of_stored
-    assert ["can also revive" in line for line in (warning, of_stored)] == [False, True]
+    assert roll(cluster, tmp_path, only="11,12", while_down=shorten) == 5
+    [stopped] = [line for line in capfd.readouterr().out.splitlines() if "keeps less" in line]
+    _, of_file, of_stored = stopped.split("broker 11 keeps less since its restart: ")
+    assert of_file.startswith("log.retention.ms is 1 day instead of 30 days")
+    assert of_stored.startswith("log.retention.bytes")
+    assert ["can also revive" in text for text in (of_file, of_stored)] == [False, True]
+    assert "--accept log.retention.ms,log.retention.bytes before the --" in of_stored
+    assert cluster.partition("orders").leader != 11
+
+
+def test_the_advised_option_goes_on_with_a_shorter_retention(tmp_path):
+    def stop(broker_id):
+        cluster.stop(broker_id)
+        cluster.client.ask("CONFIG SET", f"broker/{broker_id}", **{"log.retention.ms": DAY_MS})
+
+    with (
+        KafkaCluster(3, 1, timeout=WAIT_S) as cluster,
+        Rolls(tmp_path, cluster.broker_ids, "--bootstrap-server", cluster.bootstrap_servers, "--canary", "0") as rolls,
+    ):
+        cluster.create_topic("orders", assignment=[[11, 12, 13]])
+        assert rolls.run(stop, "--only", "brokers", start=cluster.start) == 5
+        [reason] = rolls.values("stopped", "reason")
+        for more in ([], ["--dry-run"], ["--skip", "11"], ["--accept", "log.retention.bytes"]):
+            assert rolls.run(pytest.fail, "--only", "brokers", *more) == 5
+            assert rolls.values("stopped", "reason") == [reason]
+        assert cluster.partition("orders").leader != 11
+
+        advice = re.search(r"with (--accept \S+) before the --", reason)[1].split()
+        assert rolls.run(stop, "--only", "brokers", *advice, start=cluster.start) == 0
+        assert (rolls.values("round", "ids"), cluster.partition("orders").leader) == ([[12], [13]], 11)
 
 
 @pytest.mark.parametrize("objects_when_back", [False, True])

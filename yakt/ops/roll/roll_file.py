@@ -5,13 +5,15 @@ of a server:
 
     {"yakt_roll":1,"cluster":"2RzU5CPhSIOjfQU-PhU-1w"}
     {"id":11,"state":"pending"}
+    {"id":11,"state":"pending","retentions":{"effective":{"retention.ms":"604800000"},"stored":{}}}
     {"id":11,"state":"started","is_reachable":true}
     {"id":11,"state":"restarted","is_reachable":true}
     {"id":11,"state":"done","is_reachable":true}
     {"id":11,"state":"done","is_reachable":true,"canary":"passed"}
     {"id":2,"state":"done","kept_running":true}
 
-A release ignores the fields that it does not know: `kept_running` in 0.6.0, and also `canary` and `before` in 0.5.0.
+A release ignores the fields that it does not know: `retentions` up to 0.15.0, also `kept_running` in 0.6.0, and also
+`canary` and `before` in 0.5.0.
 
 Lines are only appended, and the file is never replaced, because running restart commands hold the lock on its inode.
 A last line without its line feed was not synced, so nothing has depended on it, and it is ignored.
@@ -30,6 +32,7 @@ import msgspec
 from msgspec.structs import replace
 
 from yakt.errors import YaktError
+from yakt.metadata.retention import PROPERTIES_OF
 from yakt.ops.brokers.model import PartitionName
 from yakt.ops.roll.log_ends import LogEnds
 from yakt.storage.files import sync_file, sync_path
@@ -54,6 +57,19 @@ class Before(msgspec.Struct, frozen=True, omit_defaults=True):
     log_ends: LogEnds = {}
 
 
+class RetentionsBefore(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A broker's effective and stored retentions before its restart, by the names of the topic configs."""
+
+    effective: dict[str, str]
+    stored: dict[str, str]
+    shortened: dict[str, str] = {}
+    """In words, each retention that was shorter when the restarted broker last answered."""
+
+    def __post_init__(self) -> None:
+        if not self.shortened.keys() <= PROPERTIES_OF.keys():
+            raise ValueError("unknown retention")
+
+
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     """The state of one server. `is_reachable` says whether its listener accepted a connection before the restart."""
 
@@ -71,6 +87,8 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     """True if a voter has passed its watch. False if any server went down after it was back. Such a server never passes
     as a canary, for the same reason as a `void` one.
     """
+    retentions: RetentionsBefore | None = None
+    """Only a line that changes them has this. They stay valid through the later states."""
 
 
 class RollFile:
@@ -82,6 +100,7 @@ class RollFile:
         """The locked file. The lock lasts until every process that has inherited this descriptor has closed it."""
         self.entries: dict[int, Entry] = {}
         self.before: defaultdict[int, Before] = defaultdict(Before)
+        self.retentions: dict[int, RetentionsBefore] = {}
         self._cluster_id: str | None = None
         self._size = text.rfind(b"\n") + 1
         if not text:
@@ -101,13 +120,22 @@ class RollFile:
 
     def change(self, ids: Iterable[int], **fields: str | bool) -> None:
         """Record new values for some fields of these servers, unless they have those values already."""
-        old = [replace(self.entries[one], before=None) for one in sorted(ids)]
+        old = [replace(self.entries[one], before=None, retentions=None) for one in sorted(ids)]
         if changed := [new for entry in old if (new := replace(entry, **fields)) != entry]:
             self.record(*changed)
 
+    def record_retentions(self, broker_id: int, retentions: RetentionsBefore) -> None:
+        """Record what a broker is compared with after its restart, unless the file has that already."""
+        if self.retentions.get(broker_id) != retentions:
+            self.record(replace(self.entries[broker_id], before=None, retentions=retentions))
+
+    def is_of_cluster(self, cluster_id: str) -> bool:
+        """Whether the file is new, or records a roll of this cluster."""
+        return self._cluster_id in (None, cluster_id)
+
     def check_cluster(self, cluster_id: str) -> None:
         """Refuse the file of another cluster."""
-        if self._cluster_id not in (None, cluster_id):
+        if not self.is_of_cluster(cluster_id):
             raise RollFileError(
                 f"{self.path} records a roll of cluster {self._cluster_id}, but the brokers belong to cluster "
                 f"{cluster_id}: name the brokers of that cluster, or a new file"
@@ -132,6 +160,8 @@ class RollFile:
             self.entries[entry.id] = entry
             if entry.before is not None:
                 self.before[entry.id] = entry.before
+            if entry.retentions is not None:
+                self.retentions[entry.id] = entry.retentions
 
     def remove(self) -> None:
         """Remove the file of a finished roll, so that the next roll starts from the beginning."""
