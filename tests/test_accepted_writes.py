@@ -33,8 +33,8 @@ from yakt.metadata.rows import entity_name
 from yakt.node.figures import NodeFigures
 from yakt.node.interface import Traffic
 from yakt.ops.backup.backup_file import read_backup
+from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.restore import restore
-from yakt.ops.backup.restored_state import restore_state
 
 FIRST, LAST = map(int, os.environ.get("YAKT_TEST_SEEDS", "1-2").split("-"))
 LINE_WRITES = [spec for spec in COMMANDS if spec.kind == "write" and spec.words[0] != "QUORUM"]
@@ -203,9 +203,8 @@ def assert_copies_agree(node, directory):
 
     # The command itself would also probe the addresses in the metadata, which are made up.
     [config] = dev_configs(directory, nodes=1, base_port=0)
-    restore(
-        backup.image, restore_state(backup.image, backup.snapshot_id, image.timestamp_ms), config, lambda: b"d" * 16
-    )
+    state = one_node_state(backup.image, backup.snapshot_id, [config.node.id], bytes(6), image.timestamp_ms)
+    restore(backup.image, state, config, lambda: b"d" * 16)
     restored = rows_of(load_image(config.node.data), offsets=False)
     for table in RESTORED_AS_IS:
         assert restored[table] == expected[table]

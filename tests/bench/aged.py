@@ -123,7 +123,10 @@ def measure_more(tree: Path, configs: list[Config]) -> Iterator[tuple[str, float
     renew(config)
     yield from ((name, command_s(tree, config, words)) for name, words in MORE.items())
     shutil.rmtree(config.node.data)
-    yield "snapshot restore", command_s(tree, config, "snapshot restore {data}.aged --config {file} --unchecked")
+    yield (
+        "snapshot restore",
+        command_s(tree, config, "snapshot restore {data}.aged --config {file} --one-node --unchecked"),
+    )
 
     for one in configs:
         renew(one)

@@ -83,8 +83,7 @@ async def test_machines_without_their_disks_wait_until_the_named_files_are_delet
 
 
 @pytest.mark.before_release
-@pytest.mark.parametrize("is_one_node", [False, True])
-async def test_a_restore_needs_no_further_step_on_machines_that_remember(tmp_path, records, is_one_node):
+async def test_a_restore_needs_no_further_step_on_machines_that_remember(tmp_path, records):
     backup = tmp_path / "backup"
     async with stopped_cluster(tmp_path) as cluster:
         await use_until_recorded(cluster, records)
@@ -95,8 +94,7 @@ async def test_a_restore_needs_no_further_step_on_machines_that_remember(tmp_pat
         await stop_all(cluster)
 
         # `restore` empties its directory, as the manual does. The other nodes keep those that they have created.
-        for node_id in (1,) if is_one_node else (1, 2, 3):
-            await restore(cluster.node(node_id), backup, *(["--one-node"] if is_one_node else []))
+        await restore(cluster.node(1), backup, "--one-node")
         await start(cluster, 1, 2, 3)
         await health(cluster.node(3), ready=True, tolerates=1)
         assert await has(cluster.node(3), "before")

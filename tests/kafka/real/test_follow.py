@@ -103,7 +103,9 @@ async def restore(kafka: Combined, follower: Follower, backup: Path, before: Sta
     await kafka.tool("topics", "--create", "--topic", "younger")
     await kafka.lose_metadata()
     for server in kafka.servers:
-        said = await yakt("snapshot", "restore", str(backup), "--kafka", str(server.data))
+        said = await yakt(
+            "snapshot", "restore", str(backup), "--kafka", str(server.data), "--again", "0", "--backup-alone"
+        )
     print(said)
     await kafka.start()
     await kafka.tool("topics", "--create", "--topic", "restored")

@@ -73,7 +73,9 @@ async def test_an_old_log_is_followed_opened_and_restored_with_its_configs(kafka
             assert list(image.leftovers.by_topic) == leftover
 
             await kafka.lose_metadata()
-            said = await yakt("snapshot", "restore", str(tmp_path / "backup"), "--kafka", str(data))
+            said = await yakt(
+                "snapshot", "restore", str(tmp_path / "backup"), "--kafka", str(data), "--again", "0", "--backup-alone"
+            )
             assert "whose file lacks log.retention.ms, and add that setting" in said
             kafka.servers[0].more |= {"log.retention.ms": str(30 * DAY_MS)}
             await kafka.start()

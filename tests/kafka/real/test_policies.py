@@ -112,5 +112,5 @@ def test_a_failure_a_roll_and_a_restore_work_and_the_topic_stays_protected(guard
     assert cli.main(["snapshot", "save", backup, "--server", str(guarded.processes.node(1).line_address)]) == 0
     for node_id in NODES:
         guarded.kill(node_id)
-    restore(guarded, [backup], tmp_path)
+    restore(guarded, [backup, "--backup-alone"], tmp_path)
     assert "cannot be deleted" in refusal(guarded, "topics", f"--delete --topic {TOPIC}")

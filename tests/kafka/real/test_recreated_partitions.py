@@ -100,7 +100,7 @@ def save_backup(cluster, directory):
 def restore_backup_alone(cluster, directory):
     for node_id in NODES:
         cluster.kill(node_id)
-    restore(cluster, [str(directory / "backup")], directory)
+    restore(cluster, [str(directory / "backup"), "--backup-alone"], directory)
 
 
 def wait_until_fenced(cluster):

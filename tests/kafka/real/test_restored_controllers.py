@@ -19,7 +19,18 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.external, BEF
 
 
 async def restore(backup: Path, directory: Path, *more: str) -> tuple[int, str]:
-    words = [*yakt_command(), "snapshot", "restore", str(backup), "--kafka", str(directory), *more]
+    words = [
+        *yakt_command(),
+        "snapshot",
+        "restore",
+        str(backup),
+        "--kafka",
+        str(directory),
+        "--again",
+        "0",
+        "--backup-alone",
+        *more,
+    ]
     done = await trio.run_process(words, capture_stdout=True, capture_stderr=True, check=False)
     print(done.stderr.decode())
     return done.returncode, done.stderr.decode()

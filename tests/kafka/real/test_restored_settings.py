@@ -111,7 +111,7 @@ def test_the_advice_of_a_plain_restore_saves_the_records(cluster_and_archive, tm
     cluster.terminate(BROKER)
     for node_id in NODES:
         cluster.kill(node_id)
-    restore(cluster, [str(tmp_path / "backup")], tmp_path)
+    restore(cluster, [str(tmp_path / "backup"), "--backup-alone"], tmp_path)
     assert "stop all brokers before you start a restored controller" in capsys.readouterr().err
     cluster.wait("BROKER LIST", lambda rows: all(row["fenced"] for row in rows))
     cluster.ask(f"CONFIG SET topic/{schemas} cleanup.policy=compact")
@@ -133,7 +133,9 @@ async def test_a_setting_can_be_corrected_at_kafkas_restored_controller_while_no
         )  # fmt: skip
         await trio.to_thread.run_sync(controller.format, tools, "restored")
         shutil.rmtree(controller.data / LOG_DIRECTORY, ignore_errors=True)
-        await yakt("snapshot", "restore", str(backup), "--kafka", str(controller.data))
+        await yakt(
+            "snapshot", "restore", str(backup), "--kafka", str(controller.data), "--again", "0", "--backup-alone"
+        )
         async with trio.open_nursery() as nursery:
             try:
                 controller.start(nursery)

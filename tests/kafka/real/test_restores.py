@@ -106,7 +106,7 @@ def test_after_a_backup_alone_brokers_lead_again_and_a_restart_unfences_a_later_
     records.produce("plain")
     for node_id in NODES:
         cluster.kill(node_id)
-    restore(cluster, [str(backup)], tmp_path)
+    restore(cluster, [str(backup), "--backup-alone"], tmp_path)
     cluster.wait("BROKER SHOW 12", lambda rows: rows[0]["fenced"])
     records.produce("plain")
     assert "STALE_BROKER_EPOCH" in cluster.broker(12).log_path.read_text()
@@ -129,7 +129,7 @@ def test_one_node_is_restored_twice_from_one_source_and_every_acknowledged_recor
     for restored, way in ((1, "--only-voter"), (3, "--one-node")):
         for node_id in NODES:
             cluster.kill(node_id)
-        restore(cluster, [str(source)], tmp_path, restored, way)
+        restore(cluster, [str(source), "--backup-alone"], tmp_path, restored, way)
         if way == "--only-voter":
             for node_id in NODES:
                 cluster.ask(f"QUORUM ENSURE id={node_id}")

@@ -6,6 +6,7 @@ The seeds of the full mode are in `test_seeds_of_whole_nodes.py`, so that anothe
 import pytest
 
 from tests.lab.sim.seeds import SEEDS, check, check_in_one_site, chunks, replay_mixed_faults
+from yakt.lab.sim.drawing import draw_mixed_faults
 from yakt.lab.sim.seed import simulate
 
 CHUNK = 20
@@ -67,7 +68,7 @@ def test_empty_voters_with_wrong_files_do_not_wait_for_each_other(seed: int) -> 
 
 
 def test_empty_voters_that_are_cut_off_from_the_restored_node_go_on_when_it_is_back() -> None:
-    outcome = replay_mixed_faults(919768)
+    outcome = simulate(4, events=1000, parameters=draw_mixed_faults(919768))
     assert not outcome.check, outcome.message
 
 

@@ -12,8 +12,8 @@ from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.ops.backup import for_kafka, restore, restore_command
 from yakt.storage.format import LOG_DIRECTORY
 
-RESTORE = f"snapshot restore {NAME}.checkpoint --config node.toml"
-FOR_KAFKA = f"snapshot restore {NAME}.checkpoint --kafka node1 --static-quorum --unchecked"
+RESTORE = f"snapshot restore {NAME}.checkpoint --config node.toml --one-node --backup-alone"
+FOR_KAFKA = f"snapshot restore {NAME}.checkpoint --kafka node1 --static-quorum --unchecked --again 0 --backup-alone"
 DATA = Path("node1")
 
 

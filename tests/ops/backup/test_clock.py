@@ -84,14 +84,6 @@ def test_a_small_skew_is_refused_if_the_counters_of_the_source_come_from_a_later
     machine.repair(way, after_s=110)
 
 
-@pytest.mark.parametrize("more", [(), ("--again", "1")])
-@pytest.mark.parametrize("after_s", [10, -WRITTEN_S])
-def test_a_restore_on_all_nodes_needs_no_clock_and_names_the_safer_way(machine, more, after_s):
-    said = machine.repair("", *more, after_s=after_s)
-    assert "offsets are used twice" in said
-    assert "restore only one node, with --one-node" in said
-
-
 @pytest.mark.parametrize("way", WAYS)
 def test_again_says_that_later_restores_need_it_too(machine, way):
     assert "needs --again too" in machine.repair(way, "--again", "1", after_s=10)
@@ -104,8 +96,11 @@ def test_a_restore_whose_counters_are_ahead_of_the_clock_says_so_and_its_advice_
 
     assert "ahead of the clock" not in machine.repair(way, after_s=100)
     on_the_clock = machine.source = keep_as("on-the-clock")
-    machine.repair("", after_s=200)  # on all nodes
-    machine.source = keep_as("after-a-fixed-jump")
+    kafka = on_the_clock.with_name("after-a-fixed-jump")
+    kafka.mkdir()
+    shutil.copy(on_the_clock / "meta.properties", kafka)
+    assert cli.main(["snapshot", "restore", str(on_the_clock), "--kafka", str(kafka), "--again", "0"]) == 0
+    machine.source = kafka
     assert "add --again 1" in machine.repair(way, after_s=300)
     ahead = read_backup(machine.data).snapshot_id
     machine.source = on_the_clock

@@ -31,6 +31,7 @@ from yakt.wire import batch as wire
 from yakt.wire.snapshot import SnapshotEncoder
 
 DISK = bytes(range(16))
+CHOICES = ("--again", "0", "--backup-alone")
 
 
 def prepare(tmp_path: Path, node_id: int) -> tuple[Path, Path]:
@@ -46,7 +47,7 @@ def test_only_the_log_is_written_with_the_voters_and_never_over_another(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     backup, directory = prepare(tmp_path, 7)
-    words = ["snapshot", "restore", str(backup), "--kafka", str(directory)]
+    words = ["snapshot", "restore", str(backup), "--kafka", str(directory), *CHOICES]
     assert cli.main(words) == 0
     assert "Leaders and ISRs are those of the backup" in capsys.readouterr().out
     assert {path.name for path in directory.iterdir()} == {"meta.properties", "__cluster_metadata-0"}
@@ -60,7 +61,7 @@ def test_a_directory_of_another_cluster_or_of_no_voter_is_refused(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     backup, directory = prepare(tmp_path, 8)
-    assert cli.main(["snapshot", "restore", str(backup), "--kafka", str(directory)]) == 1
+    assert cli.main(["snapshot", "restore", str(backup), "--kafka", str(directory), *CHOICES]) == 1
     assert f"node.id=7 directory.id={format_uuid(DISK)}" in capsys.readouterr().err
     assert [path.name for path in directory.iterdir()] == ["meta.properties"]
     foreign = attrs.evolve(read_backup(backup), cluster="other")
@@ -81,7 +82,7 @@ def test_records_have_the_versions_that_the_controllers_of_their_level_know(
     ]
     encoder = SnapshotEncoder(SNAPSHOT_ID.epoch, 1)
     backup.write_bytes(encoder.header() + encoder.data([encode(one) for one in records]) + encoder.footer())
-    assert cli.main(["snapshot", "restore", str(backup), "--kafka", str(directory)]) == 0
+    assert cli.main(["snapshot", "restore", str(backup), "--kafka", str(directory), *CHOICES]) == 0
     [written] = directory.glob("*/*.checkpoint")
     values = [
         value for batch in wire.split(written.read_bytes()) if not batch.control for value in wire.values(batch.body)
@@ -105,12 +106,17 @@ def test_the_log_of_a_newer_kafka_is_not_restored_up_to_its_first_unknown_record
 ) -> None:
     _, directory = prepare(tmp_path, 7)
     source = log_of_level(tmp_path / "unknown", 40, bytes([1, 99, 0, 0]))
-    assert cli.main(["snapshot", "restore", str(source), "--kafka", str(directory)]) == 1
+    assert cli.main(["snapshot", "restore", str(source), "--kafka", str(directory), *CHOICES]) == 1
     assert "from offset 2 on" in capsys.readouterr().err
     assert [path.name for path in directory.iterdir()] == ["meta.properties"]
     assert cli.main(["snapshot", "verify", str(source)]) == 5
     assert "NOT complete" in capsys.readouterr().out
-    assert cli.main(["snapshot", "restore", str(log_of_level(tmp_path / "known", 40)), "--kafka", str(directory)]) == 0
+    assert (
+        cli.main(
+            ["snapshot", "restore", str(log_of_level(tmp_path / "known", 40)), "--kafka", str(directory), *CHOICES]
+        )
+        == 0
+    )
     assert "warning: metadata.version is at level 40" in capsys.readouterr().err
 
 
@@ -118,7 +124,10 @@ def test_the_next_steps_say_what_the_controllers_need_to_start(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     _, directory = prepare(tmp_path, 7)
-    assert cli.main(["snapshot", "restore", str(log_of_level(tmp_path / "log", 30)), "--kafka", str(directory)]) == 0
+    assert (
+        cli.main(["snapshot", "restore", str(log_of_level(tmp_path / "log", 30)), "--kafka", str(directory), *CHOICES])
+        == 0
+    )
     said = capsys.readouterr().out
     assert "need Kafka 4.3 or later" in said
     assert "controller.quorum.voters" in said
@@ -146,7 +155,7 @@ async def restoring(tmp_path: Path, address: str, *more: str) -> tuple[int, bool
     place = Address.parse(address)
     voters = Voters((Voter(7, DISK, ()), Voter(8, DISK[::-1], (Endpoint("CONTROLLER", place.host, place.port),))))
     backup.write_bytes(snapshot_bytes(small_image(), KRaftVersion(1), voters))
-    words = ["snapshot", "restore", str(backup), "--kafka", str(directory), *more]
+    words = ["snapshot", "restore", str(backup), "--kafka", str(directory), *CHOICES, *more]
     return await trio.to_thread.run_sync(cli.main, words), (directory / "__cluster_metadata-0").exists()
 
 
@@ -206,5 +215,5 @@ def test_a_restore_warns_of_defaults_that_reset_an_old_brokers_retention(
         *(r.ConfigRecord(BROKER_CONFIG, name, key, "2") for name, key in stored),
     ]
     backup.write_bytes(snapshot_bytes(snapshot.load([records], 10, 1)))
-    assert cli.main(["snapshot", "restore", str(backup), "--kafka", str(directory)]) == 0
+    assert cli.main(["snapshot", "restore", str(backup), "--kafka", str(directory), *CHOICES]) == 0
     assert ("for broker 1, but no log.retention.ms" in capsys.readouterr().err) == is_warned

@@ -360,7 +360,8 @@ def command(request, tmp_path):
         controller = attrs.evolve(config.controller, broker_properties=("log.retention.hours=168",))
         target, directory = tmp_path / "node.toml", config.node.data
         target.write_text(format_config(attrs.evolve(config, controller=controller)))
-    return ["snapshot", "restore", backup, request.param, str(target)], newer, directory
+    again = ["--again", "0"] if request.param == "--kafka" else []
+    return ["snapshot", "restore", backup, request.param, str(target), *again], newer, directory
 
 
 def test_only_a_node_knows_the_brokers_files(command):
@@ -378,7 +379,7 @@ def test_the_operator_is_told_before_anything_is_written(command, monkeypatch, c
     words, newer, _ = command
     monkeypatch.setattr("yakt.ops.backup.restore.write_directory", fail)
     monkeypatch.setattr("yakt.ops.backup.for_kafka.restore_for_kafka", fail)
-    assert cli.main(words) == 1
+    assert cli.main([*words, "--backup-alone"]) == 1
     said = capsys.readouterr().err
     assert "this restore cannot compare the settings" in said
     assert "stop all brokers before you start a restored controller" in said
@@ -390,7 +391,7 @@ def test_the_operator_is_told_before_anything_is_written(command, monkeypatch, c
 
 
 def test_the_warnings_stand_before_the_step_that_starts_a_controller(command, capsys):
-    assert cli.main(command[0]) == 0
+    assert cli.main([*command[0], "--backup-alone"]) == 0
     before, _, after = capsys.readouterr().out.partition("\n- Start ")
     assert after
     assert "delete the data of topics" in before

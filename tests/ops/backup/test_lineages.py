@@ -23,17 +23,44 @@ async def saved(cluster, directory):
     return directory / "backup"
 
 
-async def test_a_restore_with_a_file_that_names_only_its_node_gives_no_second_leader(tmp_path):
+@pytest.mark.external
+async def test_a_restore_with_a_file_that_names_only_its_node_gives_no_second_leader(tmp_path, restore_as_one_of_all):
     async with three_nodes(tmp_path) as cluster:
         backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
         alone = attrs.evolve(first.config.cluster, voters=first.config.cluster.voters[:1])
         first.config = attrs.evolve(first.config, cluster=alone)
-        said = [await restore(node, backup) for node in (first, second, third)]
-        assert ["does not name 2 and 3, which" in one for one in said] == [True, False, False]
+        assert "does not name 2 and 3, which" in await restore(first, backup)
+        for node in (second, third):
+            await restore_as_one_of_all(node, backup)
         name_voters(first, 1)
         await start_nodes(cluster, 1, 2, 3)
         await health(first, ready=False, reason="was also restored on other nodes")
         await write(second, "later")
+
+
+@pytest.mark.external
+async def test_a_cluster_that_was_restored_on_all_nodes_keeps_working_and_can_be_restored_again(
+    tmp_path, restore_as_one_of_all
+):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
+        for node in (first, second, third):
+            await restore_as_one_of_all(node, backup)
+        await start_nodes(cluster, 1, 2)
+        await write(first, "by-a-majority")
+        await start_nodes(cluster, 3)  # after the others have gone on
+        assert await has(third, "by-a-majority")
+        await health(third, tolerates=1, reasons=[])
+        await cluster.kill(1)
+        seen = (await ok(second, "CONFIG SET client-metrics/failover metrics=1 timeout=60000")).pairs["offset"]
+        await stop_all(cluster)
+
+        for node in (second, third):
+            shutil.rmtree(node.config.node.data)
+        await restore(first, backup, "--one-node", "--again", "1")
+        await start_nodes(cluster, 1, 2, 3)
+        assert (await has(third, "saved"), await has(third, "failover")) == (True, False)
+        assert (await ok(third, "STATUS")).pairs["log_start"] > seen
 
 
 async def test_one_node_is_not_restored_beside_running_voters_that_its_file_does_not_name(tmp_path):
@@ -95,16 +122,19 @@ async def test_nodes_that_are_recovered_and_restored_from_other_sources_give_no_
 
 
 @pytest.mark.before_release
-async def test_where_two_restores_of_all_nodes_meet_health_gives_advice_that_needs_no_leader(tmp_path):
+@pytest.mark.external
+async def test_where_two_restores_of_all_nodes_meet_health_gives_advice_that_needs_no_leader(
+    tmp_path, restore_as_one_of_all
+):
     async with three_nodes(tmp_path) as cluster:
         backup, nodes = await saved(cluster, tmp_path), list(cluster.nodes.values())
         for node in nodes:
-            await restore(node, backup)
+            await restore_as_one_of_all(node, backup)
         await start_nodes(cluster, 1, 2, 3)
         await health(nodes[2], tolerates=1)
         await stop_all(cluster)
         for node in nodes[:2]:
-            await restore(node, backup)
+            await restore_as_one_of_all(node, backup)
         await start_nodes(cluster, 3, 1, 2)
         for node in nodes:
             said = await health(node, ready=False, reason="yakt recover")
@@ -148,12 +178,15 @@ async def stopped_serving(node):
 
 
 @pytest.mark.parametrize("way", ["restore", "recover"])
-async def test_an_only_voter_acknowledges_nothing_beside_a_restored_majority_that_serves(tmp_path, way):
+@pytest.mark.external
+async def test_an_only_voter_acknowledges_nothing_beside_a_restored_majority_that_serves(
+    tmp_path, restore_as_one_of_all, way
+):
     async with three_nodes(tmp_path) as cluster:
         backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
         await (recover(first) if way == "recover" else restore(first, backup, "--only-voter"))
         for node in (second, third):
-            await restore(node, backup)
+            await restore_as_one_of_all(node, backup)
         await start_nodes(cluster, 2, 3)
         await write(second, "before")
         await start_nodes(cluster, 1)
@@ -183,7 +216,7 @@ async def test_a_restore_on_spare_machines_does_not_stop_the_cluster_that_still_
         for node in (third, fourth, fifth):
             node.config = attrs.evolve(node.config, cluster=spare)
             name_voters(node, 3, 4, 5)
-            await restore(node, backup)
+        await restore(third, backup, "--one-node")
         await start_nodes(cluster, 3, 4, 5)
         await write(third, "trial")
         for attempt in ("first", "after-a-restart"):
@@ -250,12 +283,13 @@ async def test_an_old_majority_that_returns_to_a_recovered_cluster_serves_too_an
 
 
 @pytest.mark.parametrize("options", [(), ("--again", "1")])
-async def test_where_both_sides_have_served_apart_the_majority_goes_on(tmp_path, options):
+@pytest.mark.external
+async def test_where_both_sides_have_served_apart_the_majority_goes_on(tmp_path, restore_as_one_of_all, options):
     async with three_nodes(tmp_path) as cluster:
         backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
         await restore(first, backup, "--only-voter")
         for node in (second, third):
-            await restore(node, backup, *options)
+            await restore_as_one_of_all(node, backup, *options)
         await start_nodes(cluster, 1)
         await write(first, "alone")
         await cluster.kill(1)

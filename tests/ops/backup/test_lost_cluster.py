@@ -9,7 +9,8 @@ import attrs
 import pytest
 import trio
 
-from tests.ops.backup.commands import config_of, stop_all, yakt
+from tests.ops.backup.commands import restore, start, stop_all, yakt
+from tests.support.bad_days import health
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, real_cluster, steady
 from yakt.lab.dev.cluster import NodeProcess, open_cluster
 from yakt.lab.dev.configs import dev_configs
@@ -61,7 +62,7 @@ async def test_a_cluster_that_lost_all_disks_is_restored(tmp_path: Path) -> None
             nursery.cancel_scope.cancel()
         await cluster.kill(3)
         shutil.rmtree(cluster.node(3).config.node.data)
-        said = await yakt("snapshot", "restore", str(path), "--config", config_of(cluster.node(3), tmp_path), status=1)
+        said = await restore(cluster.node(3), path, "--one-node", status=1)
         assert "run: yakt quorum replace id=3" in said, "the other nodes still work"
         assert not cluster.node(3).config.node.data.exists()
         cluster.start(3)
@@ -71,15 +72,17 @@ async def test_a_cluster_that_lost_all_disks_is_restored(tmp_path: Path) -> None
         await stop_all(cluster)
         for node in cluster.nodes.values():
             shutil.rmtree(node.config.node.data)
-        for node in cluster.nodes.values():
-            await yakt("snapshot", "restore", str(path), "--config", config_of(node, tmp_path))
-            if node.id < 3:
-                cluster.start(node.id)
-                await cluster.wait_serving(node.id)
-        for partition in saved[2]:
+        await restore(cluster.node(1), path, "--one-node")
+        await start(cluster, 1, 2, 3)
+        restored = await contents(cluster.node(1))
+        for before, after in zip(saved[2], restored[2], strict=True):
             for key in ("leader_epoch", "partition_epoch"):
-                partition.pairs[key] += EPOCH_JUMP
-        assert await contents(cluster.node(1)) == saved
+                assert after.pairs[key] >= before.pairs[key] + EPOCH_JUMP
+                before.pairs[key] = after.pairs[key]
+        assert restored == saved
+        for node in cluster.nodes.values():
+            await health(node, ready=True, tolerates=1)
+        await cluster.kill(3)
         again = await ok(cluster.node(2), "CONFIG SET client-metrics/last metrics=x request=r1 timeout=60000")
         assert again == last, "requests are remembered"
         second = await ok(cluster.node(1), f"PRODUCER REGISTER broker=11 epoch={epoch} timeout=60000")

@@ -20,6 +20,6 @@ def test_verify_and_a_restore_for_kafka_name_marked_partitions(tmp_path, capsys,
     assert main(["snapshot", "verify", source]) == 0
     verified = capsys.readouterr()
     assert f"lost_marks    {is_marked:d}" in verified.out
-    assert main(["snapshot", "restore", source, "--kafka", str(formatted(tmp_path / "kafka", 1))]) == 0
+    assert main(["snapshot", "restore", source, "--kafka", str(formatted(tmp_path / "kafka", 1)), "--again", "0"]) == 0
     for warnings in (verified.err, capsys.readouterr().err):
         assert ("orders:0" in warnings and "can delete its records" in warnings) == is_marked

@@ -111,13 +111,16 @@ async def test_offsets_of_the_lost_majority_are_refused_after_recover(tmp_path: 
         assert (await read(survivor, "a"), await read(survivor, "lost")) == (["newer"], [])
 
 
-async def test_a_machine_that_boots_with_its_old_directory_does_not_stop_a_restored_cluster(tmp_path: Path) -> None:
+@pytest.mark.external
+async def test_a_machine_that_boots_with_its_old_directory_does_not_stop_a_restored_cluster(
+    tmp_path, restore_as_one_of_all
+):
     async with real_cluster(tmp_path, 3) as cluster:
         backup = await save(cluster.node(1), tmp_path / "backup")
         await write(cluster.node(3), "lost")
         await stop_all(cluster)
         for node_id in (1, 2):
-            await restore(cluster.node(node_id), backup)
+            await restore_as_one_of_all(cluster.node(node_id), backup)
         await start(cluster, 1, 2)
         await write(cluster.node(1), "a")
         await start(cluster, 3)
@@ -130,14 +133,16 @@ async def test_a_machine_that_boots_with_its_old_directory_does_not_stop_a_resto
         assert await read(cluster.node(3), "a") == ["x"]
 
 
-async def test_a_node_that_was_restored_from_another_backup_stays_apart(tmp_path: Path) -> None:
+@pytest.mark.external
+async def test_a_node_that_was_restored_from_another_backup_stays_apart(tmp_path, restore_as_one_of_all):
     async with real_cluster(tmp_path, 3) as cluster:
         earlier = await save(cluster.node(1), tmp_path / "earlier")
         await write(cluster.node(1), "between")
         later = await save(cluster.node(1), tmp_path / "later")
         await stop_all(cluster)
-        for node_id, backup in ((1, earlier), (2, earlier), (3, later)):
-            await restore(cluster.node(node_id), backup)
+        for node_id in (1, 2):
+            await restore_as_one_of_all(cluster.node(node_id), earlier)
+        await restore(cluster.node(3), later, "--one-node")
         await start(cluster, 1, 2)
         await write(cluster.node(1), "a")
         for _ in ("the first start", "a restart"):
@@ -147,8 +152,8 @@ async def test_a_node_that_was_restored_from_another_backup_stays_apart(tmp_path
             assert (await ask(cluster.node(3), "TOPIC LIST timeout=500"))[1].kind == "err"
             await cluster.kill(3)
         assert (await read(cluster.node(1), "a"), await read(cluster.node(1), "between")) == (["x"], [])
-        assert "its metadata is not from this restore" in await restore(cluster.node(3), later, status=1)
-        await restore(cluster.node(3), earlier)
+        assert "its metadata is not from this restore" in await restore(cluster.node(3), later, "--one-node", status=1)
+        assert not cluster.node(3).config.node.data.exists()
         await start(cluster, 3)
         assert await read(cluster.node(3), "a") == ["x"]
 
@@ -169,12 +174,11 @@ async def test_the_guards_are_not_blind_with_tls_and_logins(tmp_path: Path) -> N
         assert "it uses TLS: stop it, or let --config" in await recover(node, status=1)
         config = config_of(node, tmp_path)
         assert "is a voter and runs with its data" in await recover(node, "--config", config, status=1)
-        assert "its metadata is not from this restore" in await restore(node, backup, status=1)
+        assert "its metadata is not from this restore" in await restore(node, backup, "--one-node", status=1)
 
         await stop_all(cluster)
         shutil.rmtree(cluster.node(2).config.node.data)
-        await restore(cluster.node(1), backup)
-        await start(cluster, 1, 2)
-        assert "could not check" not in await restore(node, backup), "one is restored alike, and one is empty"
+        await start(cluster, 2)
+        assert "could not check" not in await restore(node, backup, "--one-node"), "one is down, and one is empty"
         await stop_all(cluster)
         assert "could not check" not in await recover(node)

@@ -27,7 +27,7 @@ def test_restore_and_recover_with_sudo(existing: str, tmp_path: Path) -> None:
     backup, config = tmp_path / f"{NAME}.checkpoint", tmp_path / "node1.toml"
     backup.write_bytes(snapshot_bytes(small_image()))
     config.write_text(format_config(dev_configs(home / "data", nodes=3, base_port=0)[0]))
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), "--one-node", "--backup-alone"]) == 0
     assert owners(home) == {OWNER}
     assert cli.main(["recover", str(home / "data" / "node1"), "--only-voter", "--yes"]) == 0
     assert owners(home) == {OWNER}

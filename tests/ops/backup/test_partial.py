@@ -45,7 +45,7 @@ def test_a_damaged_log_does_not_become_a_complete_backup(
     assert cli.main(["snapshot", "verify", str(backup), "--json"]) == 5
     assert json.loads(capsys.readouterr().out)["complete"] is False
     config.write_text(format_config(dev_configs(tmp_path, nodes=1, base_port=0)[0]))
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), "--backup-alone"]) == 0
     assert "only part of the metadata" in capsys.readouterr().err
     # The manual advises restoring from an intact log instead.
     whole = topics_of(kafka_logs / "3.9.1-rich")

@@ -65,7 +65,7 @@ def test_a_rollback_leaves_no_trace_of_the_nodes(tmp_path, capsys, is_dynamic):
     control = (KRaftVersion(1), Voters((Voter(3001, UUID, ()),))) if is_dynamic else ()
     source = with_log(tmp_path / "node", 3001, controller(3001), broker(1), control=control)
     server = formatted(tmp_path / "kafka", 1)
-    words = ["snapshot", "restore", str(source), "--kafka", str(server)]
+    words = ["snapshot", "restore", str(source), "--kafka", str(server), "--again", "0"]
     if is_dynamic:
         assert main(words) == 1
         assert "add --static-quorum" in capsys.readouterr().err

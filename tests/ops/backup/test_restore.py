@@ -16,17 +16,32 @@ from yakt import cli
 from yakt.errors import StorageError
 from yakt.ids import NodeId, Uuid
 from yakt.image.from_log import load_image
+from yakt.image.image import MetadataImage
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.metadata.tags import BackupTag
 from yakt.ops.backup.download import mark
+from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.restore import write_directory
-from yakt.ops.backup.restored_state import EPOCH_JUMP, OFFSET_JUMP, restore_state
+from yakt.ops.backup.restored_state import RestoredState
 from yakt.storage import format as fmt
 from yakt.storage.store import Store, open_store
 from yakt.wire import batch as wire
 
 VOTERS = (NodeId(1), NodeId(2), NodeId(3))
-START = SNAPSHOT_ID.offset + OFFSET_JUMP
+CHOICES = ("--one-node", "--backup-alone")
+NOW_S = 1_800_000_000
+EPOCH = NOW_S - 1_672_531_200
+"""The seconds since 2023."""
+START = EPOCH * 1_000_000
+
+
+@pytest.fixture(autouse=True)
+def _fixed_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("time.time", lambda: NOW_S)
+
+
+def state_of(image: MetadataImage) -> RestoredState:
+    return one_node_state(image, SNAPSHOT_ID, VOTERS, bytes(6), NOW_S * 1000)
 
 
 def random_uuid() -> Uuid:
@@ -39,11 +54,11 @@ def check(store: Store) -> None:
     assert (recovered.start_offset, recovered.end_offset, recovered.control) == (START, START, ())
     assert recovered.voted is None
     [(snapshot_id, _)] = recovered.snapshots
-    assert snapshot_id == (SNAPSHOT_ID.epoch + EPOCH_JUMP, START)
+    assert snapshot_id == (EPOCH, START)
     assert recovered.epoch >= snapshot_id.epoch
     image = load_image(snapshot_id, store.snapshot_batches(snapshot_id))
     expected = small_image()
-    assert recovered.lineage_id == restore_state(expected, SNAPSHOT_ID, 0, voters=VOTERS).lineage_id
+    assert recovered.lineage_id[:10] == state_of(expected).lineage_id[:10], "the rest is random"
     assert image.hash == expected.hash
     assert set(image.requests.all_keys()) == set(expected.requests.all_keys())
     assert (image.kraft_version, image.voters) == (0, None)
@@ -67,11 +82,11 @@ def backup(tmp_path: Path) -> Path:
 
 def test_into_an_empty_directory(config: Path, backup: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (config.parent / "node2").mkdir()
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), *CHOICES]) == 0
     said = capsys.readouterr().out
     assert "2 brokers, 1 topics, 3 partitions" in said
     assert f"New records start at offset {START}." in said
-    assert "Restore the same file on node 1 and node 3 too" in said
+    assert "Restore no other node. Start node 1 and node 3 with nothing in the data directory" in said
     store = open_store(config.parent / "node2", "eWFrdC1kZW1vLWNsdXN0ZQ", NodeId(2), random_uuid, voters=VOTERS)
     check(store)
     store.close()
@@ -85,7 +100,7 @@ def test_differences_between_backup_and_configuration_are_told(
     marked = mark(first, BackupTag(SNAPSHOT_ID.offset, "demo", (1, 2, 4)))
     backup.chmod(0o600)
     backup.write_bytes(marked + b"".join(map(wire.encode, others)))
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), *CHOICES]) == 0
     said = capsys.readouterr().out
     assert "(When the backup was created, they were 1, 2, 4.)" in said
     assert "brokers of demo will not connect to it" in said
@@ -94,14 +109,14 @@ def test_differences_between_backup_and_configuration_are_told(
 def test_any_other_directory_is_refused(config: Path, backup: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (config.parent / "node2").mkdir()
     (config.parent / "node2" / "notes.txt").touch()
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 1
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), *CHOICES]) == 1
     assert "node2 is not empty: it has notes.txt. Nothing was changed." in capsys.readouterr().err
     assert [path.name for path in (config.parent / "node2").iterdir()] == ["notes.txt"]
 
 
 def test_a_damaged_backup_makes_no_directory(config: Path, backup: Path) -> None:
     backup.write_bytes(backup.read_bytes()[:-20])
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 1
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), *CHOICES]) == 1
     assert not (config.parent / "node2").exists()
 
 
@@ -113,9 +128,9 @@ def test_after_an_error_the_directory_is_empty_again(
 
     with monkeypatch.context() as patched:
         patched.setattr("yakt.ops.backup.restore._write_snapshot", fail)
-        assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 1
+        assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), *CHOICES]) == 1
     assert capsys.readouterr().err.endswith("yakt: the disk is full\n")
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), *CHOICES]) == 0
 
 
 def test_it_warns_of_what_kafkas_brokers_can_lose_before_it_writes(
@@ -128,7 +143,7 @@ def test_it_warns_of_what_kafkas_brokers_can_lose_before_it_writes(
     register(cluster, 11, (A,))
     backup.write_bytes(snapshot_bytes(cluster.image))
     monkeypatch.setattr("yakt.ops.backup.restore.write_directory", fail)
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 1
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), *CHOICES]) == 1
     said = capsys.readouterr().err
     assert said.startswith("warning: Kafka's brokers can lose acknowledged records")
     assert "--newer PATH prevents this" in said
@@ -155,7 +170,7 @@ def survivors(seed: int) -> list[Callable[[int], int]]:
 def test_a_power_failure_leaves_all_or_nothing() -> None:
     """A node does not start with a part of the restored files, as it would take itself for a new one."""
     image = small_image()
-    state = restore_state(image, SNAPSHOT_ID, 0, voters=VOTERS)
+    state = state_of(image)
     counting = FakeFiles()
     write_directory(counting, image, state, "demo", NodeId(1), VOTERS)
     outcomes = set()

@@ -4,7 +4,7 @@ import pytest
 
 from tests.ops.backup.snapshots import SNAPSHOT_ID, small_image
 from yakt.errors import RefusedError
-from yakt.ids import ZERO_UUID, Epoch, Offset, OffsetAndEpoch
+from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.ops.backup.restored_state import (
     EPOCH_JUMP,
@@ -33,11 +33,11 @@ def test_producer_ids_are_skipped_even_if_the_backup_has_none() -> None:
     assert image.next_producer_id.get(0).next == PRODUCER_ID_JUMP
 
 
-def test_nodes_that_are_restored_at_different_times_have_the_same_log() -> None:
+def test_controllers_that_are_restored_at_different_times_have_the_same_log() -> None:
     one, other = small_image(), small_image()
     first = restore_state(one, SNAPSHOT_ID, one.timestamp_ms + 1000)
     second = restore_state(other, SNAPSHOT_ID, other.timestamp_ms + 6000)
-    assert (first.snapshot_id, first.lineage_id, one.hash) == (second.snapshot_id, second.lineage_id, other.hash)
+    assert (first.snapshot_id, one.hash) == (second.snapshot_id, other.hash)
     assert first.epoch < second.epoch, "a second restore from the same file does not repeat the epochs of the first"
 
 
@@ -58,18 +58,6 @@ def test_brokers_do_not_ignore_restored_partitions_for_their_old_epochs() -> Non
     assert [(row.leader, row.isr, row.leader_epoch, row.partition_epoch) for row in image.partitions.rows()] == [
         (row.leader, row.isr, row.leader_epoch + EPOCH_JUMP, row.partition_epoch + EPOCH_JUMP) for row in before
     ]
-
-
-def test_other_metadata_begins_another_history() -> None:
-    later = OffsetAndEpoch(SNAPSHOT_ID.epoch, Offset(SNAPSHOT_ID.offset + 1))
-    states = [
-        restore_state(small_image(), SNAPSHOT_ID, 0),
-        restore_state(small_image(), later, 0),
-        restore_state(MetadataImage(), SNAPSHOT_ID, 0),
-        restore_state(small_image(), SNAPSHOT_ID, 0, again=1),
-        restore_state(small_image(), SNAPSHOT_ID, 0, voters=[1]),
-    ]
-    assert len({ZERO_UUID, *(state.lineage_id for state in states)}) == 6
 
 
 @pytest.mark.parametrize("again", [1, 2])
@@ -133,7 +121,7 @@ def test_jumps_by_the_clock_soon_after_a_fixed_jump_repeat_no_offset(again: int)
         last = start
 
 
-def test_a_restore_on_all_nodes_with_again_goes_above_a_recovery() -> None:
+def test_a_fixed_jump_with_again_goes_above_a_recovery() -> None:
     recovered = counters(Jump(SAVED_MS, now_ms=SAVED_MS + 300 * DAY_MS), (4, 1230))
     restored = counters(Jump(SAVED_MS, again=1), (4, 1230))
     assert is_above(restored, recovered)

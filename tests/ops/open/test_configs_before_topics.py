@@ -60,7 +60,7 @@ def test_a_restore_drops_and_names_the_configs_of_a_refused_topic(upgraded, tmp_
     restored = tmp_path / "restored"
     restored.mkdir()
     (restored / "meta.properties").write_text("version=1\ncluster.id=c\nnode.id=7\n")
-    assert cli.main(["snapshot", "restore", str(upgraded), "--kafka", str(restored)]) == 0
+    assert cli.main(["snapshot", "restore", str(upgraded), "--kafka", str(restored), "--again", "0"]) == 0
 
     image = opened(restored).image
     assert (image.metadata_version, image.skipped) == (21, 0)

@@ -9,7 +9,7 @@ from functools import partial
 from typing import TypeAlias
 
 from yakt.errors import ViolationError
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.image.image import MetadataImage
 from yakt.lab.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
 from yakt.lab.sim.lineages import SimulatedLineage
@@ -17,12 +17,10 @@ from yakt.lab.sim.node import START_MS, SimulatedNode
 from yakt.lab.sim.operator import Operator
 from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
-from yakt.ops.backup.restored_state import RestoredState, restore_state
+from yakt.ops.backup.restored_state import RestoredState
 from yakt.raft.bootstrap import Cause
 from yakt.raft.trust.rules import DiskStatus
 
-AGAIN_MAX = 8
-"""The most counter jumps that the simulated operator keeps track of."""
 REPAIR_MS = 4 * 3600 * 1000
 """The wall-clock time that each repair takes. The cluster is down meanwhile, so no simulated time passes."""
 SPEED = 100
@@ -45,12 +43,8 @@ class Repairs:
         self.voters = voters
         self._backup: tuple[SimulatedLineage, SimulatedDisk, Offset, int] | None = None
         """The last backup: its lineage, a copy of a disk, the high watermark of that disk's node, and the time."""
-        self._restored: set[Uuid] = set()
-        self._has_lost_count = False
-        self._made: dict[SimulatedLineage, int] = {}
-        """The lineages created by restores and recoveries, each with the number of counter jumps that it counts as."""
-        self._fixed: set[SimulatedLineage] = set()
-        """The lineages whose counters jumped by a fixed amount: those restored on all nodes, or with `again`."""
+        self._made: list[SimulatedLineage] = []
+        """The lineages created by restores and recoveries, the oldest first."""
         self._restored_first: dict[SimulatedLineage, ReplicaKey] = {}
         """For each lineage that was restored with `--one-node`, the disk that it was restored on."""
 
@@ -75,17 +69,14 @@ class Repairs:
         spares = [one for one in self.nodes.values() if one.id not in self.voters]
         way = random.random()
         if is_mistake and way < 0.3 and len(spares) > 1 and self.operator.can_go_on(without=spares):
-            lineage = self._restore(spares, tuple(one.id for one in spares), is_mistake=True)  # to test the backup
+            lineage = self._test_backup(spares)
         elif way < 0.4:
             lineage = self._recover(node, is_mistake=is_mistake)
         elif way < 0.6:
             lineage = self._restore_one(node, is_mistake=is_mistake)
-        elif way < 0.75 and node.id in self.voters:
-            lineage = self._restore_first(node, is_mistake=is_mistake)
         else:
-            count = random.randint(len(self.voters) // 2 + 1, len(self.voters))
-            chosen = [self.nodes[voter] for voter in random.sample(self.voters, count)]
-            lineage = self._restore([node] if is_mistake else chosen, self.voters, is_mistake=is_mistake)
+            first = node if node.id in self.voters else self.nodes[random.choice(self.voters)]
+            lineage = self._restore_first(first, is_mistake=is_mistake)
         self._backup = newer
         if lineage is not None and not is_mistake:
             self._make_main(lineage)
@@ -195,19 +186,19 @@ class Repairs:
         node.crash("to be recovered")
         old = node.disk
         since = [] if is_mistake else self._made_since(node.lineage)
-        repair = self._only_voter(node.key, old.quorum_state.epoch, since)
+        repair = self._only_voter(node.key, old.quorum_state.epoch)
         state, snapshot = node.rewrite(old, old.end_offset, _at(self._now_ms, repair))
-        lineage = self._begin([node.lineage, *since], [node.id], state, snapshot, self._again(since))
+        lineage = self._begin([node.lineage, *since], [node.id], state, snapshot)
         disk = _disk_with(state, snapshot, old.voters)
         disk.directories = dict(old.directories)
         node.move_to(lineage, disk)
         node.log(f"is recovered at {state.snapshot_id}")
         return lineage
 
-    def _only_voter(self, me: ReplicaKey, epoch: Epoch, since: Sequence[SimulatedLineage]) -> Repair:
+    def _only_voter(self, me: ReplicaKey, epoch: Epoch) -> Repair:
         now_ms = self._now_ms + REPAIR_MS // 2
         name = name_of_lineage(now_ms, self.scheduler.random.randbytes(16))
-        return partial(recovered_state, me=me, epoch=epoch, lineage_id=name, now_ms=now_ms, again=self._again(since))
+        return partial(recovered_state, me=me, epoch=epoch, lineage_id=name, now_ms=now_ms)
 
     def _restore_one(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedLineage | None:
         """Restore one node as the only voter. Returns None if the backup is of a cluster that was not bootstrapped."""
@@ -216,9 +207,9 @@ class Repairs:
         if end_offset <= source.checker.start.offset:
             return None
         since = [] if is_mistake else self._made_since(source)
-        repair = self._only_voter(node.next_key, saved.epoch_at(end_offset), since)
+        repair = self._only_voter(node.next_key, saved.epoch_at(end_offset))
         state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
-        lineage = self._begin([source, *since], [node.id], state, snapshot, self._again(since))
+        lineage = self._begin([source, *since], [node.id], state, snapshot)
         self._put(node, lineage, state, snapshot, node.voters)
         return lineage
 
@@ -227,63 +218,59 @@ class Repairs:
 
         After a disaster, the others should get empty disks. The operator forgets some, and restores some as well.
         """
-        assert self._backup is not None
-        source, saved, end_offset, saved_ms = self._backup
-        if end_offset <= source.checker.start.offset:
-            return None
-        since = [] if is_mistake else self._made_since(source)
-        again, now_ms = self._again(since), self._now_ms + REPAIR_MS // 2
-        chance = self.scheduler.random.randbytes(16)
-
-        def repair(image: MetadataImage) -> RestoredState:
-            end = OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset))
-            image.kraft_version, image.voters = 0, None
-            return one_node_state(image, end, self.voters, chance, now_ms, again)
-
-        state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
-        lineage = self._begin([source, *since], self.voters, state, snapshot, again)
-        self._put(node, lineage, state, snapshot, self.voters)
-        self._restored_first[lineage] = node.key
-        for other in () if is_mistake else (self.nodes[voter] for voter in self.voters if voter != node.id):
+        lineage = self._restore_with(node, self.voters, is_mistake=is_mistake)
+        if lineage is None or is_mistake:
+            return lineage
+        for other in (self.nodes[voter] for voter in self.voters if voter != node.id):
             other.crash("for a restore")
             other.voters = self.voters
             care = self.scheduler.random.random()
             if care < 0.2:
-                self._restore_first(other, is_mistake=True)
+                # The file of the node from which a cluster grew may name no other node.
+                parameters = other.parameters
+                is_alone = care < 0.1 and not parameters.keeps_files and parameters.change_voters_every is None
+                self._restore_with(other, (other.id,) if is_alone else self.voters, is_mistake=True)
             elif care > 0.4:
                 other.replace_disk()
         return lineage
 
-    def _restore(
-        self, nodes: Sequence[SimulatedNode], voters: tuple[NodeId, ...], *, is_mistake: bool
-    ) -> SimulatedLineage | None:
-        """Restore the backup on `nodes`.
+    def _test_backup(self, spares: Sequence[SimulatedNode]) -> SimulatedLineage | None:
+        """Restore the backup as a cluster of the spare nodes, by mistake with the id of the real cluster."""
+        first, *others = spares
+        voters = tuple(spare.id for spare in spares)
+        lineage = self._restore_with(first, voters, is_mistake=True)
+        if lineage is None:
+            return None
+        for other in others:
+            other.crash("for a restore")
+            other.voters = voters
+            other.replace_disk()
+        return lineage
 
-        Returns None if it is of a cluster that was not bootstrapped, or if an equal one was restored before.
+    def _restore_with(
+        self, node: SimulatedNode, voters: tuple[NodeId, ...], *, is_mistake: bool
+    ) -> SimulatedLineage | None:
+        """Run a restore with `--one-node` on a node whose configuration lists `voters`.
+
+        Returns None if the backup is of a cluster that was not bootstrapped.
         """
         assert self._backup is not None
         source, saved, end_offset, saved_ms = self._backup
         if end_offset <= source.checker.start.offset:
             return None
-        since = [] if is_mistake else self._made_since(source, is_fixed=True)
-        repair = partial(_restored, now_ms=self._now_ms, again=self._jumps(since))
-        state, snapshot = nodes[0].rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=voters)))
-        if state.lineage_id in self._restored:
-            self.lineages.excuse("a restore on all nodes was left out, since it would have repeated an earlier one")
-            return None
-        self._restored.add(state.lineage_id)
-        lineage = self._begin([source, *since], voters, state, snapshot, self._jumps(since))
-        self._fixed.add(lineage)
-        for node in nodes:
-            self._put(node, lineage, state, snapshot, voters)
-        others = [self.nodes[voter] for voter in voters if self.nodes[voter] not in nodes]
-        parameters = nodes[0].parameters
-        if others and not is_mistake and not parameters.keeps_files and parameters.change_voters_every is None:
-            node = others[0]  # Its file names only itself, as in a cluster that grew from this node.
-            state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=(node.id,))))
-            alone = self.lineages.begin([node.id], state.snapshot_id, snapshot.log_hash)
-            alone.snapshots[state.snapshot_id, snapshot.data] = snapshot
-            self._put(node, alone, state, snapshot, (node.id,))
+        since = [] if is_mistake else self._made_since(source)
+        now_ms = self._now_ms + REPAIR_MS // 2
+        chance = self.scheduler.random.randbytes(16)
+
+        def repair(image: MetadataImage) -> RestoredState:
+            end = OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset))
+            image.kraft_version, image.voters = 0, None
+            return one_node_state(image, end, voters, chance, now_ms)
+
+        state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
+        lineage = self._begin([source, *since], voters, state, snapshot)
+        self._put(node, lineage, state, snapshot, voters)
+        self._restored_first[lineage] = node.key
         return lineage
 
     def _put(
@@ -299,27 +286,9 @@ class Repairs:
         node.replace_disk(lineage, _disk_with(state, snapshot, voters))
         node.log(f"is restored at {state.snapshot_id}")
 
-    def _made_since(self, lineage: SimulatedLineage, *, is_fixed: bool = False) -> list[SimulatedLineage]:
-        """Return the lineages created since `lineage`.
-
-        A careful operator tells the command how many restores and recoveries there were since its source.
-        """
-        made = list(self._made)
-        since = made[made.index(lineage) + 1 :] if lineage in made else made
-        self._has_lost_count |= (self._jumps(since) if is_fixed else self._again(since)) > AGAIN_MAX
-        if self._has_lost_count:
-            self.lineages.excuse("S25 CountersJump, since the operator had lost count of the restores on all nodes")
-        return [] if self._has_lost_count else since
-
-    def _again(self, since: Sequence[SimulatedLineage]) -> int:
-        """Return the operator's value for `again`.
-
-        A jump by the clock needs no count, unless there was a fixed jump since.
-        """
-        return self._jumps(since) if self._fixed.intersection(since) else 0
-
-    def _jumps(self, lineages: Sequence[SimulatedLineage]) -> int:
-        return sum(self._made[lineage] for lineage in lineages)
+    def _made_since(self, lineage: SimulatedLineage) -> list[SimulatedLineage]:
+        """Return the lineages created since `lineage`. A repair from `lineage` must jump above all their counters."""
+        return self._made[self._made.index(lineage) + 1 :] if lineage in self._made else list(self._made)
 
     def _begin(
         self,
@@ -327,7 +296,6 @@ class Repairs:
         voters: Sequence[NodeId],
         state: RestoredState,
         snapshot: StoredSnapshot,
-        again: int,
     ) -> SimulatedLineage:
         """Create the lineage of a restore or recovery.
 
@@ -339,9 +307,7 @@ class Repairs:
                 raise ViolationError("S25 CountersJump", f"a lineage starts at {start}, which a lost one has reached")
         lineage = self.lineages.begin(voters, start, snapshot.log_hash)
         lineage.snapshots[start, snapshot.data] = snapshot
-        self._made[lineage] = again + 1
-        if again:
-            self._fixed.add(lineage)
+        self._made.append(lineage)
         return lineage
 
 
@@ -353,13 +319,6 @@ def _at(source_ms: int, repair: Repair) -> Repair:
         return repair(image)
 
     return timed
-
-
-def _restored(image: MetadataImage, now_ms: int, again: int, voters: Sequence[NodeId]) -> RestoredState:
-    """Restore an image. A restored snapshot names no voters: they come from the configuration."""
-    state = restore_state(image, OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset)), now_ms, again, voters)
-    image.kraft_version, image.voters = 0, None
-    return state
 
 
 def _disk_with(state: RestoredState, snapshot: StoredSnapshot, voters: tuple[NodeId, ...]) -> SimulatedDisk:

@@ -12,8 +12,9 @@ def add_shared_arguments(parser: argparse.ArgumentParser) -> None:
         type=_count,
         metavar="N",
         help="raise the new offsets and epochs above those of earlier restores and recoveries since this metadata was "
-        "written. N is the number of those restores and recoveries, plus the values of --again that they used. With "
-        "--one-node or --only-voter, you rarely need this option; docs/backups.md#repeated-restores says when",
+        "written. N is the number of those restores and recoveries, plus the values of --again that they used. A "
+        "restore with --kafka requires this option. Otherwise you rarely need it; docs/backups.md#repeated-restores "
+        "says when",
     )
     parser.add_argument(
         "--unchecked",

@@ -54,6 +54,8 @@ class Backup:
     """For a directory: the highest end offset that its files show the log to have had."""
     leftovers: tuple[str, ...] = ()
     """Warnings about the configs of deleted topics, which intact files can have too."""
+    has_log: bool = False
+    """False for a snapshot, and for a directory without log segments, such as one in which backups are kept."""
 
     @property
     def is_directory(self) -> bool:
@@ -137,6 +139,7 @@ def _of_directory(path: Path, state: StateOfFiles) -> Backup:
         is_cut_short=is_cut_short,
         reached_offset=state.store.reached_offset,
         leftovers=(*dropped_warnings(image), *restore_warnings(image, state.snapshot_check)),
+        has_log=bool(state.files.segments),
     )
 
 

@@ -17,25 +17,22 @@ A recovery and the restore of one node take the counters **from the clock**: an 
 offsets. No cluster counts that fast for long, so each repair starts above all earlier ones, whatever its source is.
 That needs a clock that is not behind the source: the commands check it (`clock.py`).
 
-All nodes that are restored from one source must have the same log, as far as Raft compares it: any majority of them can
-then start, and the others follow later. So that log cannot depend on the time. Its counters make a **fixed jump** from
-those of the source, and `again` says how many earlier jumps to go above. Epochs have 32 bits, so that jump gets smaller
-when more than half of them are used.
+Kafka's own controllers are each restored from the same source, and must then have the same log, as far as Raft
+compares it. So that log cannot depend on the time. Its counters make a **fixed jump** from those of the source, and
+`again` says how many earlier jumps to go above. Epochs have 32 bits, so that jump gets smaller when more than half of
+them are used.
 """
 
-import hashlib
-from collections.abc import Collection
 from functools import cache
 
 import attrs
 from msgspec.structs import replace
 
 from yakt.errors import RefusedError
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
+from yakt.ids import ZERO_UUID, Epoch, Offset, OffsetAndEpoch, Uuid
 from yakt.image.image import MetadataImage
 from yakt.metadata.limits import EPOCH_JUMP
 from yakt.metadata.rows import NextProducerIdRow
-from yakt.raft.trust.rules import RESTORED
 
 OFFSET_JUMP = 1_000_000_000
 """The fixed jump of offsets: more records than a cluster writes between two backups."""
@@ -56,8 +53,6 @@ ERA_S = 2**25
 """About a year. A counter that is ahead of the clock, as after a fixed jump, stays ahead by whole eras."""
 BURST_S = 3600
 """Seconds by which a counter may be ahead of the clock merely because of a short burst of activity."""
-SOURCE_SIZE = 12
-"""In the lineage name of a restore on all nodes, the bytes that identify the source. The rest identify the voters."""
 SKEW_MS = 60_000
 """A clock that is further behind the last record of the source is wrong. The jump is then at least the fixed one."""
 
@@ -71,20 +66,16 @@ class RestoredState:
     lineage_id: Uuid
 
 
-def restore_state(
-    image: MetadataImage, snapshot_id: OffsetAndEpoch, now_ms: int, again: int = 0, voters: Collection[NodeId] = ()
-) -> RestoredState:
-    """Change the image of a backup to that of a cluster whose `voters` are all restored, and say where its log starts.
+def restore_state(image: MetadataImage, snapshot_id: OffsetAndEpoch, now_ms: int, again: int = 0) -> RestoredState:
+    """Change the image of a backup to that of a restored quorum of Kafka's controllers, and say where its log starts.
 
-    `again` is as in `Jump`. In case it was forgotten, the first leader's epoch also depends on the time, so that Raft
-    never mistakes the records of one restore for those of another. The node's own epoch may differ from that of the
-    others, as after elections that failed. Raises RefusedError if the epochs are used up.
+    `again` is as in `Jump`. In case it is too low, the first leader's epoch also depends on the time, so that Raft
+    never mistakes the records of one restore for those of another. The controller's own epoch may differ from that of
+    the others, as after elections that failed. Kafka has no lineage ids. Raises RefusedError if the epochs are used up.
     """
     start = jump_counters(image, snapshot_id, again)
     age_s = min(max(0, now_ms - image.timestamp_ms) // 1000, _age_max_s(start.epoch))
-    source = RESTORED + hashlib.sha256(f"{start.epoch} {start.offset} {image.hash}".encode()).digest()
-    name = source[:SOURCE_SIZE] + hashlib.sha256(str(sorted(voters)).encode()).digest()
-    return RestoredState(start, Epoch(start.epoch + age_s), Uuid(name[:16]))
+    return RestoredState(start, Epoch(start.epoch + age_s), ZERO_UUID)
 
 
 @attrs.frozen

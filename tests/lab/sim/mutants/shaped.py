@@ -84,7 +84,7 @@ RESTORES: Mapping[str, Any] = {
     "change_voters_every": None,
     "keeps_files": False,
 }
-"""Backups are restored again and again, on one node or on all, and sometimes with a file that names only its node."""
+"""Backups are restored again and again, also on several nodes, and sometimes with a file that names only its node."""
 GROWS: Mapping[str, Any] = {
     **QUIET, "nodes": 1, "spares": 2, "change_voters_every": 0.1, "wipe_every": 1.0, "crash_all_every": 1.0
 }  # fmt: skip
@@ -675,8 +675,8 @@ SHAPED = (
         shape={**QUIET, **VOTERS_CHANGE, "wipe_every": 0.2},
     ),
     ShapedMutant(
-        name="M70-restores-with-other-voters-have-the-same-name",
-        edits=(("yakt/ops/backup/restored_state.py", "str(sorted(voters))", "str()"),),
+        name="M70-all-restores-of-one-node-have-the-same-name",
+        edits=(("yakt/ops/backup/one_node.py", 'now_ms.to_bytes(6, "big") + chance', "bytes(12)"),),
         checks=frozenset({"S23"}),
         first=14,
         shape=RESTORES,
