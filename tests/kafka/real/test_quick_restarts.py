@@ -1,7 +1,7 @@
 """Real brokers start again within their old sessions, as containers do, or beside a broker with the same id.
 
-Such a process acts on the metadata before it can register. The sessions here outlast any start of Java, and the tests
-end them once the new process has acted.
+Such a process acts on the metadata before it can register, unless its metadata log is empty: then it gets no metadata.
+The sessions here outlast any start of Java, and the tests end them once the new process has acted, or waits.
 """
 
 import os
@@ -12,14 +12,16 @@ from contextlib import contextmanager
 import attrs
 import pytest
 import trio
+from confluent_kafka import Producer
 
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.records import Records, segments_of
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.real.advice import explain, type_the_only_write, wait_for_isr
-from tests.support.polling import eventually
+from tests.support.polling import HANGS_S, eventually
 from yakt.ids import format_uuid
 from yakt.logfiles.state import load_image
+from yakt.storage.format import LOG_DIRECTORY
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -29,18 +31,25 @@ ELR = "FEATURE SET metadata.version=25 eligible.leader.replicas.version=1"
 
 
 @contextmanager
-def started(kafka_tools, directory, release, *, detects_crashes, has_elr=False, log_dirs=1):
+def started(
+    kafka_tools, directory, release, *, detects_crashes, has_elr=False, log_dirs=1, brokers=2, is_dynamic=False
+):
     """Crash detection fences at most half of the brokers, so it needs broker 13 as a bystander."""
 
     def configure(config):
         settings = {"broker_session_timeout_ms": SESSION_MS, "detect_broker_crashes": detects_crashes}
         return attrs.evolve(config, controller=attrs.evolve(config.controller, **settings))
 
-    releases = [release] * (3 if detects_crashes else 2)
+    releases = [release] * (3 if detects_crashes else brokers)
     with running_cluster(releases, directory, kafka_tools, configure, has_brokers_up=False) as cluster:
         if has_elr:
             cluster.ask(ELR)
+        if is_dynamic:
+            cluster.ask("FEATURE SET kraft.version=1")
         for broker in cluster.processes.brokers.values():
+            if is_dynamic:  # Such a broker learns from the metadata log where to register.
+                broker.more["controller.quorum.voters"] = ""
+                broker.more["controller.quorum.bootstrap.servers"] = cluster.controllers
             broker.log_dirs = log_dirs
             broker.more["initial.broker.registration.timeout.ms"] = str(SESSION_MS)
         cluster.start(*cluster.processes.brokers)
@@ -88,6 +97,12 @@ def wait_for_reports(cluster, broker_id):
     eventually(lambda: all(directory in own for directory in directories_of(cluster, broker_id).values()))
 
 
+def is_withheld(cluster, broker_id):
+    logs = (node.log_path.read_text().splitlines() for node in cluster.processes.nodes.values())
+    has_waited = any("gets no metadata" in line and f"broker={broker_id} " in line for log in logs for line in log)
+    return has_waited and "refused with DUPLICATE_BROKER" in " ".join(explain(cluster, f"broker/{broker_id}"))
+
+
 def restart_at_once(cluster, broker_id, damage, *, will_report=True, failover=None):
     """Kill a broker, and start it with a damaged disk. `failover` is "before" or "after" the new process has acted."""
     broker = cluster.broker(broker_id)
@@ -98,11 +113,14 @@ def restart_at_once(cluster, broker_id, damage, *, will_report=True, failover=No
     damage(broker)
     if failover == "before":
         fail_over(cluster)
+    has_metadata = (broker.data[0] / LOG_DIRECTORY).exists()
     logged = launch(cluster, broker_id)
 
     def has_acted():
         if epoch_of(cluster, broker_id) != old_epoch:
             return True  # Crash detection has ended the old session.
+        if not has_metadata:
+            return is_withheld(cluster, broker_id)
         if will_report:
             return REFUSED in logged() or directories_of(cluster, broker_id) != old_directories
         return re.search(r"Loaded \d+ logs", logged())
@@ -118,6 +136,14 @@ def restart_at_once(cluster, broker_id, damage, *, will_report=True, failover=No
 def empty_all_disks(broker):
     for directory in broker.data:
         shutil.rmtree(directory)
+
+
+def empty_all_but_the_metadata(broker):
+    """As if the metadata log were on a disk of its own."""
+    kept = (broker.data[0] / LOG_DIRECTORY).rename(broker.directory / "kept-metadata")
+    empty_all_disks(broker)
+    broker.data[0].mkdir()
+    kept.rename(broker.data[0] / LOG_DIRECTORY)
 
 
 def remove_second_disk(broker):
@@ -162,9 +188,14 @@ def case(release, *, is_in_ci=False, **options):
     [
         case(NEWEST, log_dirs=2, is_in_ci=True),
         case(NEWEST, has_elr=True, failover="before"),
+        case(NEWEST, has_elr=True, failover="before", keeps_metadata=True),
         case(NEWEST, failover="after"),
+        case(NEWEST, failover="after", keeps_metadata=True),
         case(NEWEST, detects_crashes=True),
+        case(NEWEST, is_dynamic=True),
         case(OLDEST),
+        case(OLDEST, is_dynamic=True, failover="after"),
+        case(OLDEST, keeps_metadata=True),
         case(OLDEST, failover="after", log_dirs=2),
         case(OLDEST, detects_crashes=True, failover="before"),
     ],
@@ -175,6 +206,7 @@ def test_the_last_in_sync_replica_that_restarts_at_once_without_its_disk_deletes
     """With two log directories, the broker loses only one, and creates the empty replica in the other."""
     options = {"detects_crashes": False, **options}
     failover = options.pop("failover", None)
+    empty_disks = empty_all_but_the_metadata if options.pop("keeps_metadata", False) else empty_all_disks
     with started(kafka_tools, tmp_path, release, **options) as cluster:
         topics = ("first", "second")
         for topic in topics:
@@ -185,11 +217,84 @@ def test_the_last_in_sync_replica_that_restarts_at_once_without_its_disk_deletes
 
         has_two_disks = len(cluster.broker(11).data) == 2
         assert not has_two_disks or list(cluster.broker(11).data[1].glob("*-0/*.log"))
-        restart_at_once(cluster, 11, remove_second_disk if has_two_disks else empty_all_disks, failover=failover)
+        restart_at_once(cluster, 11, remove_second_disk if has_two_disks else empty_disks, failover=failover)
         cluster.start(12)
         for topic in topics:
             bring_back(cluster, topic)
         assert_all_records_remain(cluster, records, *topics)
+
+
+def give_id(process, broker_id, directory):
+    """Give a process another broker's id, and an empty disk. It keeps its own port."""
+    process.directory = directory
+    process.data[0].mkdir(parents=True)
+    identity = f"version=1\nnode.id={broker_id}\ncluster.id={process.cluster_id}\n"
+    (process.data[0] / "meta.properties").write_text(identity)
+    process.more["node.id"] = str(broker_id)
+
+
+def try_to_produce(cluster, topic):
+    """The records that the leader acknowledges within its timeout for replication."""
+    settings = {"acks": "all", "request.timeout.ms": 2000, "retries": 0, "log_level": 0}
+    producer = Producer({"bootstrap.servers": cluster.broker(leader_of(cluster, topic)).address, **settings})
+    acknowledged = []
+    for number in range(40):
+        producer.produce(topic, f"late {number}", on_delivery=lambda error, sent: error or acknowledged.append(sent))
+    assert producer.flush(HANGS_S) == 0
+    return [sent.value() for sent in acknowledged]
+
+
+@pytest.mark.parametrize("release", [NEWEST, OLDEST])
+@BEFORE_RELEASE
+def test_no_record_is_acknowledged_that_only_a_process_with_a_followers_id_has_copied(kafka_tools, tmp_path, release):
+    with started(kafka_tools, tmp_path, release, detects_crashes=False, brokers=3) as cluster:
+        cluster.terminate(13)
+        cluster.ask("TOPIC CREATE t assignment=[[11,12]] config.min.insync.replicas=2")
+        records = Records(cluster)
+        records.produce("t")
+        copy = cluster.broker(13)
+        give_id(copy, 12, tmp_path / "copy")
+        launch(cluster, 13)
+        eventually(lambda: is_withheld(cluster, 12) or any(path.stat().st_size for path in segments_of(copy, "t")))
+
+        # The follower's waiting fetch would bring it the first of these records while it is paused.
+        cluster.pause(12)
+        records.produce("t", count=1, acks="1")
+        assert try_to_produce(cluster, "t") == []
+        assert segments_of(copy, "t") == []
+
+
+@pytest.mark.parametrize("release", [NEWEST, OLDEST])
+@BEFORE_RELEASE
+def test_a_replica_that_has_caught_up_on_a_new_disk_leads_while_its_broker_pauses_its_reports(
+    kafka_tools, tmp_path, release
+):
+    with started(kafka_tools, tmp_path, release, detects_crashes=False) as cluster:
+        cluster.ask("TOPIC CREATE t assignment=[[12,11]] config.min.insync.replicas=2")
+        records = Records(cluster)
+        records.produce("t")
+        wait_for_reports(cluster, 11)
+        cluster.kill(11)
+        broker = cluster.broker(11)
+        empty_all_but_the_metadata(broker)
+        broker.more["broker.session.timeout.ms"] = "1000"  # This limits the pause between its registrations.
+        broker.more["broker.heartbeat.interval.ms"] = "200"
+        logged = launch(cluster, 11)
+
+        # The pause starts at 0.1 s and doubles, so it has now reached its 10 s.
+        eventually(lambda: logged().count(REFUSED) >= 8)
+        cluster.ask("BROKER FENCE 11")
+        wait_for_isr(cluster, "t", 11, 12)
+        cluster.kill(12)
+        cluster.ask("BROKER FENCE 12")
+        assert leader_of(cluster, "t") == 11
+        assert (
+            "report of its log directories was refused" in cluster.processes.node(cluster.leader()).log_path.read_text()
+        )
+
+        cluster.start(12)
+        wait_for_isr(cluster, "t", 11, 12)
+        assert_all_records_remain(cluster, records, "t")
 
 
 @pytest.mark.parametrize("release", [NEWEST, OLDEST])
@@ -204,12 +309,10 @@ def test_a_process_with_a_copied_id_leaves_the_partitions_of_the_healthy_broker_
         cluster.terminate(12)
         before = cluster.ask("PARTITION LIST").rows
 
-        # The process 12 gets the id 11, and keeps its own port.
         copy = cluster.broker(12)
-        copy.directory = tmp_path / "copy"
-        copy.data[0].mkdir(parents=True)
-        (copy.data[0] / "meta.properties").write_text(f"version=1\nnode.id=11\ncluster.id={copy.cluster_id}\n")
-        copy.more["node.id"] = "11"
+        metadata_log = copy.data[0] / LOG_DIRECTORY
+        give_id(copy, 11, tmp_path / "copy")
+        shutil.copytree(metadata_log, copy.data[0] / LOG_DIRECTORY)  # Without one, it would get no metadata.
         logged = launch(cluster, 12)
 
         def wait_for_a_report():

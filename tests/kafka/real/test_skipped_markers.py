@@ -1,16 +1,22 @@
-"""KAFKA-20734 is a fault of the brokers, as the manual's table of losses says: it happens on Kafka's own controller."""
+"""KAFKA-20734 is a fault of the brokers, as the manual's table of losses says: it happens on Kafka's own controller.
+
+Crash detection must not add a case.
+"""
 
 from functools import partial
 
+import attrs
 import pytest
 import trio
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.load import read_all
+from tests.kafka.real.advice import explain, wait_for_isr
 from tests.node.cluster import CLUSTER_ID
-from tests.support.polling import HANGS_S, until
+from tests.support.polling import HANGS_S, eventually, until
 from tests.support.sockets import free_ports
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
@@ -66,3 +72,42 @@ async def test_which_brokers_drop_an_abort_while_a_partition_is_offline(kafka_to
         finally:
             processes.kill_all([controller, *brokers])
     assert values == (["aborted", "committed"] if is_affected else ["committed"])
+
+
+def detecting(config):
+    """The sessions outlast any start of Java, so the test ends them itself."""
+    controller = attrs.evolve(config.controller, detect_broker_crashes=True, broker_session_timeout_ms=600_000)
+    return attrs.evolve(config, controller=controller)
+
+
+def test_crash_detection_exposes_no_aborted_record_while_an_eligible_replica_returns(kafka_tools, tmp_path):
+    with running_cluster(["4.4.0"] * 3, tmp_path, kafka_tools, detecting, has_brokers_up=False) as cluster:
+        cluster.ask("CONFIG SET broker/ min.insync.replicas=1")
+        cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
+        cluster.start(11, 12, 13)
+        cluster.ask("TOPIC CREATE __transaction_state assignment=[[13],[13],[13],[13]] config.cleanup.policy=compact")
+        cluster.ask("TOPIC CREATE ledger assignment=[[11,12]] config.min.insync.replicas=2")
+        coordinator = cluster.broker(13).address
+        settings = {"bootstrap.servers": coordinator, "log_level": 0}
+        producer = Producer({**settings, "transactional.id": "ledger", "transaction.timeout.ms": 600_000})
+        producer.init_transactions(HANGS_S)
+        producer.begin_transaction()
+        producer.produce("ledger", "aborted")
+        assert producer.flush(HANGS_S) == 0
+
+        eventually(lambda: any("Crash detection works" in line for line in explain(cluster, "broker/11")))
+        cluster.terminate(12)
+        cluster.kill(11)
+        logs = [node.log_path for node in cluster.processes.nodes.values()]
+        verdicts = ("a broker's process has ended", "skip transaction markers")
+        eventually(lambda: any(verdict in log.read_text() for log in logs for verdict in verdicts))
+        producer.abort_transaction(HANGS_S)
+
+        cluster.start(12)
+        cluster.ask("BROKER FENCE 11")
+        cluster.start(11)
+        wait_for_isr(cluster, "ledger", 11, 12)
+        producer.begin_transaction()
+        producer.produce("ledger", "committed")
+        producer.commit_transaction(HANGS_S)
+        assert [value for *_, value in eventually(partial(read_all, coordinator, "ledger"))] == ["committed"]
