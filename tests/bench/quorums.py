@@ -101,7 +101,10 @@ def yakt_quorum(
     nodes: Sequence[int] = NODES,
     more: str = "",
 ) -> Iterator[Quorum]:
-    """Nodes with the default settings. `for_crowds` adds HTTP and, with certificates, requires authentication."""
+    """Nodes with the default settings, at the levels of Kafka 3.9.
+
+    `for_crowds` adds HTTP and, with certificates, requires authentication.
+    """
     ports = free_ports(12)
     kafka_ports, peer_ports, line_ports, http_ports = ports[:3], ports[3:6], ports[6:9], ports[9:]
     options = {
@@ -112,7 +115,7 @@ def yakt_quorum(
     commands = []
     for node in nodes:
         text = (
-            f'cluster = {{ id = "{CLUSTER_ID}", voters = [{voters}] }}\n'
+            f'cluster = {{ id = "{CLUSTER_ID}", voters = [{voters}], release_version = "3.9" }}\n'
             f'node = {{ id = {node}, data = "{directory}/node{node}" }}\n'
             f'peer.listen = "127.0.0.1:{peer_ports[node - 1]}"\n'
             f'line.listen = "127.0.0.1:{line_ports[node - 1]}"\n'

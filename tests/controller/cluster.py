@@ -4,6 +4,7 @@ import random
 from collections.abc import Sequence
 from typing import Any
 
+import attrs
 from msgspec.structs import replace
 
 from yakt.controller.active import ActiveController, CommandOutcome
@@ -26,7 +27,10 @@ from yakt.wire import batch
 
 START_MS = 1_700_000_000_000
 SESSION_S = 9.0
-SETTINGS = ControllerSettings(node_id=1, cluster_id="yakt-test", controller_ids=frozenset((91, 92, 93)))
+DEFAULTS = ControllerSettings(node_id=1, cluster_id="yakt-test", controller_ids=frozenset((91, 92, 93)))
+"""The settings of a node whose file has only ids and addresses."""
+SETTINGS = attrs.evolve(DEFAULTS, is_formatted=True, min_insync_replicas=1)
+"""The cluster stays at the levels of Kafka 3.9 and at Kafka's min ISR, until a test chooses others."""
 
 
 class Cluster:

@@ -1,19 +1,21 @@
 """The first records of a new cluster."""
 
+import re
 from itertools import count
 
 import attrs
 import pytest
 
-from tests.controller.cluster import SETTINGS, Cluster
-from tests.controller.features import kafka_broker
+from tests.controller.cluster import DEFAULTS, SETTINGS, Cluster
+from tests.controller.features import OURS, controller, kafka_broker
+from tests.controller.typed_lines import run
 from tests.node.cluster import Cluster as Nodes
 from tests.node.cluster import parse
 from tests.storage.fake_files import PowerCut
 from yakt.controller.bootstrap import plan_bootstrap
 from yakt.errors import RefusedError
 from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION
-from yakt.metadata.kafka_releases import parse_release
+from yakt.metadata.kafka_releases import NEWEST_RELEASE, parse_release
 from yakt.metadata.records import FeatureLevelRecord, NoOpRecord, UserScramCredentialRecord
 from yakt.metadata.rows import BROKER_CONFIG
 
@@ -32,9 +34,12 @@ def state_of(image):
 
 @pytest.mark.parametrize(
     ("release", "setting", "stored"),
-    [(None, 2, None), ("3.9", 1, None), ("3.9", 2, "2"), ("4.4", 1, "1"), ("4.4", 2, "2")],
-)
-def test_the_min_isr_is_written_if_it_was_chosen_or_elr_needs_it(release, setting, stored):
+    [
+        (None, 2, None), ("3.9", 1, None), ("3.9", 2, "2"), ("4.4", 1, "1"), ("4.4", 2, "2"), ("4.4", 3, "3"),
+        (None, None, None), ("3.9", None, "2"), ("4.4", None, "2"),
+    ],
+)  # fmt: skip
+def test_with_chosen_levels_a_min_isr_is_written_unless_it_is_1_and_elr_is_off(release, setting, stored):
     assert state_of(Cluster(settings(release, setting)).follower) == (parse_release(release or "3.9").levels, stored)
     assert bool(plan_bootstrap(settings(release, setting)).warnings) == (stored == "1")
 
@@ -59,7 +64,6 @@ def test_a_broker_that_is_too_old_is_told_which_release_it_needs():
         (None, FeatureLevelRecord(KRAFT_VERSION, 1), 20, ""),
         (None, FeatureLevelRecord("future.version", 0), 20, ""),
         (None, FeatureLevelRecord("future.version", 1), 21, "formatted with future.version=1"),
-        (None, FeatureLevelRecord(METADATA_VERSION, 99), 21, "formatted with metadata.version=99"),
         (None, FeatureLevelRecord(METADATA_VERSION, 7), 21, "formatted with metadata.version=7"),
         (None, NoOpRecord(), 20, "ignores: NoOpRecord"),
         ("3.8", FeatureLevelRecord(KRAFT_VERSION, 1), 20, ""),
@@ -70,6 +74,19 @@ def test_nothing_of_a_formatted_directory_is_dropped_silently(release, record, l
     bootstrap = plan_bootstrap(settings(release, 1), [FeatureLevelRecord(METADATA_VERSION, 20), record, ANN])
     assert bootstrap.records == [FeatureLevelRecord(METADATA_VERSION, level), ANN]
     assert [warning in one for one in bootstrap.warnings] == ([True] if warning else [])
+
+
+@pytest.mark.parametrize("release", ["3.9", "4.4"])
+def test_a_formatted_cluster_gets_min_isr_2(release):
+    formatted = [FeatureLevelRecord(*level) for level in parse_release(release).levels.items()]
+    bootstrap = plan_bootstrap(settings(None, None), formatted)
+    assert (bootstrap.levels, bootstrap.min_isr, bootstrap.warnings) == (parse_release(release).levels, 2, [])
+
+
+def test_a_directory_that_a_newer_kafka_has_formatted_gives_the_newest_supported_levels():
+    bootstrap = plan_bootstrap(settings(None, None), [FeatureLevelRecord(METADATA_VERSION, 99), ANN])
+    assert (bootstrap.levels, bootstrap.credentials) == (parse_release(NEWEST_RELEASE).levels, [ANN])
+    assert ["formatted with metadata.version=99" in one for one in bootstrap.warnings] == [True]
 
 
 def restart(node, release, min_isr):
@@ -125,3 +142,103 @@ def test_the_monitoring_user_may_describe_a_new_cluster_until_that_is_revoked():
     cluster.lead()
     cluster.commit()
     assert list(cluster.image.acls.rows()) == []
+
+
+# --- the first broker
+
+
+def levels_of(release):
+    return parse_release(release).levels
+
+
+def start_broker(cluster, broker_id, release):
+    """The broker supports what `kafka-storage.sh format` of its release would choose."""
+    ranges = {name: (0, level) for name, level in levels_of(release).items()}
+    kafka_broker(cluster, broker_id, ranges | {KRAFT_VERSION: (0, 1)})
+
+
+@pytest.mark.parametrize("release", ["3.9", "4.0", "4.1", "4.2", "4.3", "4.4"])
+@pytest.mark.parametrize("has_failover", [False, True])
+def test_a_new_cluster_takes_the_levels_of_its_first_broker_and_min_isr_2(release, has_failover):
+    cluster = Cluster(DEFAULTS)
+    run(cluster, "SCRAM SET ann password=secret", "BROKER REGISTER 11 host=b port=1", "BROKER UNREGISTER 11")
+    if has_failover:
+        cluster.lead()
+    start_broker(cluster, 11, release)
+    start_broker(cluster, 12, "4.4")
+    assert state_of(cluster.follower) == state_of(cluster.reload()) == (levels_of(release), "2")
+
+
+@pytest.mark.parametrize(("release", "chosen", "stored"), [("3.9", 1, None), ("4.4", 1, "1"), ("3.9", 3, "3")])
+def test_the_first_broker_brings_the_chosen_min_isr(release, chosen, stored):
+    cluster = Cluster(attrs.evolve(DEFAULTS, min_insync_replicas=chosen))
+    start_broker(cluster, 11, release)
+    assert state_of(cluster.image) == (levels_of(release), stored)
+
+
+def test_a_first_broker_of_a_newer_kafka_brings_only_levels_that_all_nodes_support():
+    cluster = Cluster(DEFAULTS)
+    controller(cluster, 92, OURS | {METADATA_VERSION: (19, 30)})
+    kafka_broker(cluster, 11, dict.fromkeys((*OURS, "future.version"), (0, 99)))
+    assert state_of(cluster.image) == (levels_of("4.3"), "2")
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("CONFIG SET broker/ min.insync.replicas=3", (levels_of("4.4"), "3")),
+        ("FEATURE SET metadata.version=22", ({METADATA_VERSION: 22}, "2")),
+    ],
+)
+def test_the_first_broker_leaves_what_the_operator_has_set(line, expected):
+    cluster = Cluster(attrs.evolve(DEFAULTS, controller_ids=frozenset()))
+    run(cluster, line)
+    start_broker(cluster, 11, "4.4")
+    assert state_of(cluster.image) == expected
+
+
+def with_broker(cluster):
+    start_broker(cluster, 12, "4.4")
+
+
+def with_unregistered_broker(cluster):
+    with_broker(cluster)
+    run(cluster, "BROKER UNREGISTER 12")
+
+
+def with_topic(cluster):
+    cluster.broker(12)
+    cluster.topic("t", [12])
+
+
+@pytest.mark.parametrize("use", [with_broker, with_unregistered_broker, with_topic])
+def test_a_cluster_that_was_in_use_keeps_its_levels_and_its_min_isr(use):
+    """It may have been upgraded, migrated or restored, and levels cannot be lowered again."""
+    cluster = Cluster(SETTINGS)
+    use(cluster)
+    cluster.settings = DEFAULTS
+    cluster.image = cluster.reload()
+    cluster.follower = cluster.reload()
+    cluster.lead()
+    start_broker(cluster, 11, "4.4")
+    assert state_of(cluster.image) == (levels_of("3.9"), None)
+
+
+@pytest.mark.parametrize("choice", [{"is_formatted": True}, {"release": parse_release("3.9")}])
+def test_chosen_levels_do_not_follow_the_first_broker(choice):
+    cluster = Cluster(attrs.evolve(DEFAULTS, **choice))
+    start_broker(cluster, 11, "4.4")
+    assert state_of(cluster.image)[0] == levels_of("3.9")
+
+
+def test_an_older_broker_is_told_why_the_cluster_has_its_level_and_joins_by_that_advice():
+    cluster = Cluster(DEFAULTS)
+    start_broker(cluster, 11, "4.4")
+    with pytest.raises(RefusedError, match="takes the levels of its first broker") as refusal:
+        start_broker(cluster, 12, "3.9")
+    [advised] = re.findall(r'release_version = "(.*)"', refusal.value.message)
+
+    cluster = Cluster(attrs.evolve(DEFAULTS, release=parse_release(advised)))
+    start_broker(cluster, 11, "4.4")
+    start_broker(cluster, 12, "3.9")
+    assert cluster.image.broker_ids() == [11, 12]

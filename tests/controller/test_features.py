@@ -7,8 +7,9 @@ import attrs
 import msgspec
 import pytest
 
-from tests.controller.cluster import SETTINGS, Cluster, code_of
-from tests.controller.features import Ranges, controller, kafka_broker
+from tests.controller.cluster import DEFAULTS, SETTINGS, Cluster, code_of
+from tests.controller.features import OURS, Ranges, controller, kafka_broker
+from tests.controller.typed_lines import command_of, run
 from yakt.batch import KRaftVersion
 from yakt.controller.decision import QuorumRecords
 from yakt.errors import RefusedError
@@ -17,6 +18,7 @@ from yakt.kafka.error_messages import kafka_message
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.features import ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, SUPPORTED, Levels
+from yakt.metadata.rows import BROKER_CONFIG
 
 THREE_VOTERS = attrs.evolve(SETTINGS, controller_ids=frozenset((1, 2, 3)))
 
@@ -58,6 +60,7 @@ def test_kafkas_answers(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(cases) == 143
     for (levels, old), some in groupby(cases, key=lambda case: (case["levels"], case["old"])):
         cluster = cluster_at(levels, old)
+        cluster.write(r.ConfigRecord(BROKER_CONFIG, "", "min.insync.replicas", "1"))  # Only Kafka would guess that.
         for case in some:
             changes = tuple(c.FeatureChange(*asked, case["downgrade"]) for asked in case["asked"].items())
             result = cluster.submit(c.SetFeatures(changes), check=True).result
@@ -275,3 +278,50 @@ def test_kraft_version_is_upgraded_together_with_other_features(cluster: Cluster
     data, control = cluster.active.take_batches()
     assert isinstance(data, list)
     assert control == QuorumRecords(1)
+
+
+# --- eligible leader replicas and min ISR
+
+ENABLE_ELR = f"FEATURE SET {METADATA_VERSION}=27 {ELR_VERSION}=1"
+
+
+def with_kafka_brokers(setting, *lines):
+    cluster = Cluster(attrs.evolve(SETTINGS, controller_ids=frozenset(), min_insync_replicas=setting))
+    kafka_broker(cluster, 11, OURS)
+    for line in lines:
+        run(cluster, line)
+    return cluster
+
+
+@pytest.mark.parametrize(
+    ("setting", "lines"),
+    [
+        (None, []),
+        (1, []),
+        (2, ["CONFIG SET broker/11 min.insync.replicas=3"]),
+        (3, ["CONFIG SET broker/ min.insync.replicas=1", "CONFIG SET broker/11 min.insync.replicas=2"]),
+    ],
+)
+def test_elr_is_not_enabled_while_it_could_lower_the_min_isr_of_a_kafka_broker(setting, lines):
+    cluster = with_kafka_brokers(setting, *lines)
+    message = why_not(cluster, command_of(cluster, ENABLE_ELR))
+    assert (level(cluster, METADATA_VERSION), level(cluster, ELR_VERSION)) == (21, 0)
+
+    advised = message.rpartition(": yakt ")[2].replace("=N", "=3")
+    run(cluster, advised, ENABLE_ELR)
+    assert cluster.image.config(BROKER_CONFIG, "", "min.insync.replicas") == "3"
+    assert level(cluster, ELR_VERSION) == 1
+
+
+@pytest.mark.parametrize(
+    ("setting", "lines", "stored"), [(2, [], "2"), (None, ["CONFIG SET broker/ min.insync.replicas=1"], "1")]
+)
+def test_elr_takes_the_min_isr_that_the_operator_has_given_and_can_be_asked_for_again(setting, lines, stored):
+    cluster = with_kafka_brokers(setting, *lines, ENABLE_ELR, ENABLE_ELR)
+    assert cluster.image.config(BROKER_CONFIG, "", "min.insync.replicas") == stored
+
+
+def test_elr_that_is_enabled_before_the_first_kafka_broker_brings_min_isr_2():
+    cluster = Cluster(attrs.evolve(DEFAULTS, controller_ids=frozenset()))
+    run(cluster, ENABLE_ELR)
+    assert cluster.image.config(BROKER_CONFIG, "", "min.insync.replicas") == "2"

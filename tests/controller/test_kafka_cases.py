@@ -266,7 +266,7 @@ def test_nothing_is_placed_on_brokers_that_are_all_fenced_or_shutting_down(
     cluster.topic("u", (1, 0))
     cluster.do(c.HeartbeatBroker(1, shutdown=True))
     cluster.do(c.FenceBroker(0))
-    assert UsableBrokers(cluster.image.brokers.rows()).racks.ids == [0]
+    assert UsableBrokers(cluster.image.brokers.rows(), 1).racks.ids == [0]
     replication = 1 if assignment is None else None
     command = c.CreateTopic("v", replication=replication, assignment=assignment)
     assert code_of(cluster.submit(command)) == code

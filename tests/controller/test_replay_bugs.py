@@ -1,8 +1,9 @@
 """Where the workarounds for Kafka's replay are written. tests/kafka/real/test_loader.py shows that they suffice."""
 
+import attrs
 import pytest
 
-from tests.controller.cluster import Cluster, assert_equal, metrics
+from tests.controller.cluster import SETTINGS, Cluster, assert_equal, metrics
 from tests.controller.typed_lines import command_of, run
 from yakt.controller import active, delta, record_writer, replay_bugs
 from yakt.errors import RefusedError
@@ -10,7 +11,6 @@ from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.codec import decode_batch
 from yakt.metadata.features import METADATA_VERSION, SUPPORTED
-from yakt.metadata.settings import ControllerSettings
 
 STEP = [r.BeginTransactionRecord, r.EndTransactionRecord]
 CREATE = "TOPIC CREATE t config.retention.ms=1000 config.cleanup.policy=delete"
@@ -19,7 +19,7 @@ MANY = replay_bugs.FEW_DELETIONS_MAX + 1
 
 @pytest.fixture
 def cluster():
-    made = Cluster(ControllerSettings(node_id=91, cluster_id="test", controller_ids=frozenset([91])))
+    made = Cluster(attrs.evolve(SETTINGS, node_id=91, cluster_id="test", controller_ids=frozenset([91])))
     made.broker(1)
     return made
 

@@ -1,4 +1,7 @@
-"""Sends the recorded requests of real brokers, and compares the responses with those of Kafka's controllers."""
+"""Sends the recorded requests of real brokers, and compares the responses with those of Kafka's controllers.
+
+Those controllers were formatted with the levels of Kafka 3.9, so the node keeps these levels too.
+"""
 
 from pathlib import Path
 from typing import Any
@@ -66,7 +69,7 @@ async def play(
 @pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("release", ["3.9.1", "4.1.1", "4.3.1", "3.9.1-on-4.3.1", "4.1.1-on-4.3.1", "4.3.1-on-4.3.1"])
 async def test_start(release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock) -> None:
-    async with running_server() as server:
+    async with running_server(is_formatted=True) as server:
         heartbeats = await play(server, kafka_wire / f"start-{release}.jsonl")
     assert [heartbeats[0].is_fenced, heartbeats[-1].is_fenced] == [True, False]
     assert heartbeats[-1].is_caught_up
@@ -80,7 +83,7 @@ async def test_start_with_bootstrap_servers(
     """At kraft.version 1 the voters are in the log, or in the snapshot before it."""
     path = kafka_wire / f"start-{release}-bootstrap-on-{controllers}.jsonl"
     begins_with_snapshot = any(entry["api"] == "FetchSnapshot" for entry, _ in recorded(path))
-    async with running_server(kraft_version=1) as server:
+    async with running_server(kraft_version=1, is_formatted=True) as server:
         assert server.service.image.kraft_version == 1
         if begins_with_snapshot:
             await server.service.submit(parse("SNAPSHOT CREATE wait=true"))
@@ -94,7 +97,7 @@ async def test_start_and_controlled_shutdown(
     release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock
 ) -> None:
     """Heartbeats that ask to shut down, until the controller grants it."""
-    async with running_server() as server:
+    async with running_server(is_formatted=True) as server:
         await play(server, kafka_wire / f"start-{release}.jsonl")
         row = next(iter(server.service.image.brokers.rows()))
         client = await server.connect()
@@ -115,7 +118,7 @@ async def test_restart_after_a_controlled_shutdown(
     release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock
 ) -> None:
     """The broker is registered at once."""
-    async with running_server() as server:
+    async with running_server(is_formatted=True) as server:
         broker = RecordedBroker()
         await play(server, kafka_wire / f"start-{release}.jsonl", broker)
         await play(server, kafka_wire / f"stop-{release}.jsonl", broker)
@@ -129,7 +132,7 @@ async def test_restart_after_a_controlled_shutdown(
 @pytest.mark.parametrize("release", ["3.9.1", "4.3.1"])
 async def test_restart_after_a_kill(release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock) -> None:
     """The registration is refused as often as by Kafka, until the old session has ended."""
-    async with running_server() as server:
+    async with running_server(is_formatted=True) as server:
         broker = RecordedBroker()
         await play(server, kafka_wire / f"start-{release}.jsonl", broker)
         before = broker.epoch
@@ -141,7 +144,7 @@ async def test_restart_after_a_kill(release: str, kafka_wire: Path, autojump_clo
 @pytest.mark.parametrize("release", ["3.9.1", "4.3.1"])
 async def test_a_suspended_broker(release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock) -> None:
     """It is fenced when its session ends, and unfenced by its next heartbeat, with the same epoch."""
-    async with running_server() as server:
+    async with running_server(is_formatted=True) as server:
         broker = RecordedBroker()
         await play(server, kafka_wire / f"start-{release}.jsonl", broker)
         await trio.sleep(9.1)

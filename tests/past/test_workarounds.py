@@ -21,8 +21,8 @@ WRITES = (
 )
 MIN_ISR = (
     "FEATURE SET metadata.version=27 eligible.leader.replicas.version=1",
-    "CONFIG SET broker/ min.insync.replicas=2 check=true",
-    "CONFIG SET broker/ min.insync.replicas=2 by=eve",
+    "CONFIG SET broker/ min.insync.replicas=3 check=true",
+    "CONFIG SET broker/ min.insync.replicas=3 by=eve",
 )
 READS = (
     *(f"HISTORY {subject}" for subject in ("cluster", "topic/t", "user/a", "broker/")),

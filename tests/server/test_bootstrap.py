@@ -22,13 +22,15 @@ from yakt.metadata import codec
 from yakt.metadata.commands import SetScramCredential
 from yakt.metadata.features import METADATA_VERSION
 from yakt.metadata.kafka_releases import parse_release
-from yakt.metadata.records import FeatureLevelRecord, UserScramCredentialRecord
+from yakt.metadata.records import ConfigRecord, FeatureLevelRecord, UserScramCredentialRecord
 from yakt.metadata.request import THIS_NODE, Request
+from yakt.metadata.rows import BROKER_CONFIG
 from yakt.metadata.scram import is_password
 from yakt.server.bootstrap import first_records, read_bootstrap, report_unused
 from yakt.wire.snapshot import SnapshotEncoder
 
 LEVEL = FeatureLevelRecord(METADATA_VERSION, 20)
+MIN_ISR = ConfigRecord(BROKER_CONFIG, "", "min.insync.replicas", "2")
 ANN = UserScramCredentialRecord("ann", 1, b"salt", bytes(32), bytes(32), 4096)
 
 
@@ -63,20 +65,20 @@ def test_an_unusable_checkpoint_is_named_and_no_part_of_it_is_taken(tmp_path):
         assert bootstrap.records == [FeatureLevelRecord(METADATA_VERSION, 21)]
         assert bootstrap.warnings[0].startswith(f"{file}: ")
     file.write_bytes(whole)
-    assert first_records(config) == [LEVEL, ANN]
+    assert first_records(config) == [LEVEL, MIN_ISR, ANN]
 
 
 def test_formatted_users_do_not_lock_the_first_user_out(tmp_path):
     (tmp_path / "bootstrap.checkpoint").write_bytes(checkpoint(LEVEL, ANN))
     access = f'[access]\nfirst_password_file = "{tmp_path}/password"\nfirst_user = '
     with capture_logs() as lines:
-        assert first_records(config_for(tmp_path, f'{access}"admin"')) == [LEVEL]
+        assert first_records(config_for(tmp_path, f'{access}"admin"')) == [LEVEL, MIN_ISR]
     assert lines[-1]["event"].startswith("the formatted users are left out")
 
     (tmp_path / "password").write_text("secret\n")
     *_, admin = first_records(config_for(tmp_path, f'{access}"admin"'))
     assert (admin.name, is_password("secret", admin)) == ("admin", True)
-    assert first_records(config_for(tmp_path, f'{access}"ann"')) == [LEVEL, ANN]
+    assert first_records(config_for(tmp_path, f'{access}"ann"')) == [LEVEL, MIN_ISR, ANN]
 
 
 @pytest.mark.parametrize(("first_user", "warned"), [("admin", ["admin"]), ("ann", [])])
@@ -105,12 +107,14 @@ async def test_a_node_names_the_levels_that_the_first_leader_did_not_write(autoj
     [
         ("4.4.0", 1, 0, "a new cluster gets min.insync.replicas=1"),
         ("", 1, 5, "use one value @ $.cluster.release_version"),
+        ("4.4", None, 5, "use one value @ $.controller.min_insync_replicas"),
         ("4.4", 2, 5, "use one value @ $.controller.min_insync_replicas"),
         ("44", 1, 5, 'the text "44" is not allowed: choose a Kafka release'),
     ],
 )
 def test_check_config_compares_what_the_nodes_would_bootstrap(tmp_path, capsys, release, min_isr, status, words):
     one, other, _ = dev_configs(tmp_path, nodes=3, base_port=0)
+    one = attrs.evolve(one, controller=attrs.evolve(one.controller, min_insync_replicas=1))
     other = attrs.evolve(other, controller=attrs.evolve(other.controller, min_insync_replicas=min_isr))
     (tmp_path / "1.toml").write_text(format_config(at_release(one, "4.4")))
     (tmp_path / "2.toml").write_text(format_config(at_release(other, release)))

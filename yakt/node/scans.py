@@ -99,7 +99,7 @@ class Scans:
 
     def _start(self, pinned: PinnedImage, requests: Sequence[Request]) -> list[Result | Scan]:
         """For a version that was pinned just now, each request's scan, or its result if it needs none."""
-        submissions, min_isr = self._submissions, self._view.settings.min_insync_replicas
+        submissions, min_isr = self._submissions, self._view.settings.assumed_min_isr
         started: list[Result | Scan] = []
         for request in requests:
             if submissions.has_scan(pinned.image, (request,)):

@@ -199,7 +199,7 @@ class Submissions:
         """The answers to queries from this image, with a refusal for each that cannot be answered."""
         results: list[Result] = []
         origin: Origin | None = None
-        viewer, min_isr = UNRESTRICTED, self.view.settings.min_insync_replicas
+        viewer, min_isr = UNRESTRICTED, self.view.settings.assumed_min_isr
         for request in requests:
             if request.origin is not origin:
                 origin = request.origin

@@ -3,12 +3,11 @@
 from collections.abc import Container, Sequence
 
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.min_isr import elr_may_lower_min_isr
 from yakt.image.state import State
 from yakt.metadata.answers import Pairs
-from yakt.metadata.broker_configs import number
 from yakt.metadata.features import ELR_VERSION, KRAFT_VERSION, SUPPORTED, supported_levels
 from yakt.metadata.records import BrokerFeature, ControllerFeature
-from yakt.metadata.rows import BROKER_CONFIG
 
 
 def upgrade_advice(state: State, voters: Container[int], min_isr: int | None) -> Pairs:
@@ -18,7 +17,7 @@ def upgrade_advice(state: State, voters: Container[int], min_isr: int | None) ->
     """
     levels = newer_levels(state, [row.features for row in state.brokers.rows()], voters)
     pairs: Pairs = {}
-    if ELR_VERSION in levels and _may_lower_min_isr(state, min_isr):
+    if ELR_VERSION in levels and elr_may_lower_min_isr(state, min_isr):
         del levels[ELR_VERSION]
         pairs["warning"] = (
             f"{ELR_VERSION}=1 is not suggested yet. It replaces each broker's own {MIN_INSYNC_REPLICAS} with one value "
@@ -29,14 +28,6 @@ def upgrade_advice(state: State, voters: Container[int], min_isr: int | None) ->
     if levels:
         pairs["hint"] = " ".join(["FEATURE SET", *(f"{name}={level}" for name, level in levels.items())])
     return pairs
-
-
-def _may_lower_min_isr(state: State, min_isr: int | None) -> bool:
-    """Whether a broker may now use a higher min.insync.replicas than the cluster would have with ELR."""
-    defaults = state.configs_set(BROKER_CONFIG, "")
-    after = number(defaults, MIN_INSYNC_REPLICAS) if MIN_INSYNC_REPLICAS in defaults else min_isr
-    own = (number(state.configs_set(BROKER_CONFIG, str(one)), MIN_INSYNC_REPLICAS) for one in state.broker_ids())
-    return after is None or any(value > after for value in filter(None, own))
 
 
 def newer_levels(state: State, of_brokers: Sequence[Sequence[BrokerFeature]], voters: Container[int]) -> dict[str, int]:

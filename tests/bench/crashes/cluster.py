@@ -183,7 +183,7 @@ def _configured(config: Config, setup: Setup, host: str) -> Config:
     settings = {"broker_session_timeout_ms": setup.session_ms, "auto_leader_rebalance": False}
     controller = attrs.evolve(config.controller, **settings | setup.controller_settings)
     address = config.kafka.listen._replace(host=host)
-    cluster = attrs.evolve(config.cluster, release_version=setup.release_version)
+    cluster = attrs.evolve(config.cluster, release_version=setup.release_version or "3.9")
     return attrs.evolve(config, cluster=cluster, http=None, kafka=Listener(address, address), controller=controller)
 
 

@@ -13,10 +13,11 @@ from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.cluster import WAIT_S, ask
 from tests.kafka.lab.launcher import launch_with
 from tests.kafka.lab.releases import NEWEST, OLDEST
+from tests.support.kafka_defaults import configs_like_kafka
 from yakt.client.trio_client import open_client
 from yakt.config.settings import Listener, TlsConfig
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.lab.dev.releases import find_release
 from yakt.ops.certs import make_authority, make_certificates
 
@@ -88,7 +89,9 @@ def _configured(config, certs):
 @asynccontextmanager
 async def two_sites(directory, link, certs=None):
     """Start the nodes. With a directory for `certs`, the brokers connect to them with TLS."""
-    configs, ports = for_brokers(dev_configs(directory, nodes=3, base_port=0), len(RELEASES), detect_crashes=True)
+    configs, ports = for_brokers(
+        configs_like_kafka(directory, nodes=3, base_port=0), len(RELEASES), detect_crashes=True
+    )
     properties = {"broker.heartbeat.interval.ms": "2000"}  # Kafka's default
     if certs:
         make_authority(certs)

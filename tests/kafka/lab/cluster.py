@@ -16,12 +16,13 @@ import trio
 
 from tests.kafka.lab import checks
 from tests.kafka.lab.tools import Tools
+from tests.support.kafka_defaults import configs_like_kafka
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import Config
 from yakt.errors import RefusedError
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.lab.dev.releases import Release
 from yakt.line.declarations import COMMANDS
 from yakt.metadata.answers import Answer, Pairs
@@ -107,6 +108,11 @@ class KafkaCluster:
         keys = dict(word.split("=", 1) for word in words if "=" in word)
         arguments = [word for word in words if "=" not in word]
         return await self.client.ask(spec.name, *arguments, timeout=WAIT_S, **keys)
+
+    def store_min_isr(self) -> None:
+        """Store Kafka's default min ISR, unless the cluster has a value. The nodes need one before they enable ELR."""
+        if all(row.pairs["key"] != "min.insync.replicas" for row in self.ask("CONFIG GET broker/").rows):
+            self.ask("CONFIG SET broker/ min.insync.replicas=1")
 
     def leader(self) -> int:
         """The id of the leader. Waits for the next one if the last leader was lost."""
@@ -231,7 +237,8 @@ def running_cluster(
 ) -> Iterator[KafkaCluster]:
     """Start three nodes and a broker of each version, and stop them at the end.
 
-    `configure` changes the configuration of a node. At the end, the logs of all processes are checked for errors.
+    The nodes have the levels of Kafka 3.9 and Kafka's defaults, unless `configure` changes the configuration of a node.
+    At the end, the logs of all processes are checked for errors.
     """
     releases = [tools(version).release for version in versions]
     opened: list[KafkaCluster | BaseException] = []
@@ -243,7 +250,7 @@ def running_cluster(
         return configure(attrs.evolve(config, controller=controller, http=None))
 
     async def run() -> None:
-        configs = tuple(map(prepare, dev_configs(directory, nodes=3, base_port=0)))
+        configs = tuple(map(prepare, configs_like_kafka(directory, nodes=3, base_port=0)))
         async with open_cluster(configs, directory, told.append, command=command) as cluster:
             _, ports = for_brokers(configs, len(releases))
             for (broker_id, port), release in zip(ports.items(), releases, strict=True):

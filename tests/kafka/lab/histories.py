@@ -12,7 +12,9 @@ from pathlib import Path
 from typing import NamedTuple
 from unittest import mock
 
-from tests.controller.cluster import Cluster
+import attrs
+
+from tests.controller.cluster import SETTINGS, Cluster
 from tests.controller.kafka_commands import A, B, isr_change
 from tests.controller.typed_lines import command_of
 from yakt.controller import partitions
@@ -23,7 +25,6 @@ from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.entities import Entity
 from yakt.metadata.features import RELEASES
-from yakt.metadata.settings import ControllerSettings
 
 _SOURCE = Path(__file__).with_name("DivideHistories.java")
 
@@ -127,7 +128,7 @@ class Leader(Cluster):
         self.written = []
         self.kinds = set()
         """The classes of the commands that were not refused."""
-        super().__init__(ControllerSettings(node_id=91, cluster_id="test", controller_ids=frozenset([91])))
+        super().__init__(attrs.evolve(SETTINGS, node_id=91, cluster_id="test", controller_ids=frozenset([91])))
         for line in family.setup:
             self.do(self.command(line))
         for line in history:

@@ -26,6 +26,7 @@ from tests.kafka.lab.compiler import WARM_SHARE, CpuTicks
 from tests.kafka.lab.kafka_controller import AT_3_9, UntunedController
 from tests.kafka.lab.tools import running_tools
 from tests.kafka.lab.twins import FEATURES, NO_LIMIT, SESSION_MS
+from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.releases import SOURCES, check_out, run_release
 from yakt.client.trio_client import open_client
 from yakt.config.settings import Config
@@ -36,7 +37,6 @@ from yakt.kafka.messages import brokers as broker_wire
 from yakt.kafka.messages import topics as wire
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.processes import Process, ProcessError
 from yakt.lab.dev.releases import find_release
 
@@ -248,7 +248,7 @@ QUORUMS = {"yakt": yakt_voters, "kafka": kafka_voters}
 
 async def measure(name: str, sizes: Sequence[int], directory: Path, restarts: bool) -> None:
     """Let a new cluster grow from size to size, and print the figures of each."""
-    configs = dev_configs(directory, nodes=3, base_port=0)
+    configs = configs_like_kafka(directory, nodes=3, base_port=0)
     ports = list(map(_port, configs))
     start = QUORUMS.get(name) or partial(yakt_voters, release=name)
     async with start(configs, directory) as voters, trio.open_nursery() as nursery:

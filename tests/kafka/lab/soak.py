@@ -35,10 +35,11 @@ from tests.kafka.lab import checks, load
 from tests.kafka.lab.checks import Sample
 from tests.kafka.lab.releases import SHARED
 from tests.kafka.lab.tools import Tools, running_tools
+from tests.support.kafka_defaults import configs_like_kafka
 from yakt.client.trio_client import Client, open_client
 from yakt.errors import ConfigError, NotReachedError, RefusedError
 from yakt.lab.dev.cluster import Cluster, open_cluster
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.lab.dev.processes import Process
 from yakt.lab.dev.releases import Release, find_release
 from yakt.ops.log.verify import verify
@@ -459,7 +460,7 @@ async def soak(
 ) -> dict[str, object]:
     """Run the test and return the report. `directory` gets the data and the logs of all processes."""
     random_source = random.Random(seed)
-    configs = dev_configs(directory, nodes=3, base_port=0)
+    configs = configs_like_kafka(directory, nodes=3, base_port=0)
     told: list[str] = []
     async with open_cluster(configs, directory, told.append) as cluster:
         for (broker_id, port), release in zip(for_brokers(configs, len(releases))[1].items(), releases, strict=True):

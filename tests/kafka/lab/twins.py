@@ -103,7 +103,7 @@ async def running_twins(
         running_server(
             broker_session_timeout_ms=SESSION_MS,
             tiered_storage=has_tiered_storage,
-            **settings,
+            **{"is_formatted": True, "default_replication": 1, "min_insync_replicas": 1, **settings},
         ) as server,
     ):
         controller.start(nursery)

@@ -37,7 +37,7 @@ def make_configs(quorum, directory, session_ms, monkeypatch):
     configs = [attrs.evolve(steady(config), http=None) for config in configs]
     changes = {
         "controller": {"broker_session_timeout_ms": session_ms},
-        "cluster": {"release_version": "4.1"} if quorum == "4.1" else {},
+        "cluster": {"release_version": "4.1" if quorum == "4.1" else "3.9"},
     }
     for name, change in changes.items():
         configs = [attrs.evolve(one, **{name: attrs.evolve(getattr(one, name), **change)}) for one in configs]

@@ -16,9 +16,9 @@ from tests.ops.backup.commands import start, yakt
 from tests.support.aged import WEEK_HOURS, write_aged
 from tests.support.cluster import ask, ok
 from tests.support.follower import following
+from tests.support.kafka_defaults import configs_like_kafka
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs
 from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.stretches import Break, scan
 from yakt.ops.log.snapshots import SnapshotImages
@@ -62,7 +62,7 @@ def test_an_aged_directory_looks_like_those_of_a_node_and_of_kafka_with_a_broker
                     await trio.sleep(1)  # No event tells of Kafka's snapshots.
             return {name: shape_of(data) for name, data in directories.items()}
 
-    [config] = map(with_short_interval, dev_configs(tmp_path / "aged", nodes=1, base_port=0))
+    [config] = map(with_short_interval, configs_like_kafka(tmp_path / "aged", nodes=1, base_port=0))
     write_aged([config], SNAPSHOTS * INTERVAL_MS / 3_600_000)
     written = shape_of(config.node.data)
     with running_cluster([NEWEST], tmp_path, kafka_tools, with_short_interval) as cluster:
@@ -78,7 +78,7 @@ async def authors(node):
 
 
 async def test_a_week_of_history_moves_to_kafka_is_followed_there_and_moves_back(kafka_tools, tmp_path):
-    [config] = dev_configs(tmp_path, nodes=1, base_port=0)
+    [config] = configs_like_kafka(tmp_path, nodes=1, base_port=0)
     end_offset = write_aged([config], WEEK_HOURS - 1).end_offset
     days = {f"day-{day}" for day in range(8)}
     address = config.kafka.listen

@@ -87,6 +87,7 @@ def test_the_advised_order_keeps_the_records_that_the_last_eligible_replica_has_
         def wait_isr(*members):
             return cluster.wait("TOPIC SHOW orders", lambda rows: {*rows[0]["isr"]} == {*members})[0]
 
+        cluster.store_min_isr()
         cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         cluster.ask("TOPIC CREATE orders assignment=[[11,12,13]]")
         cluster.ask("CONFIG SET topic/orders min.insync.replicas=2")

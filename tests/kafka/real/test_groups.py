@@ -23,6 +23,7 @@ def test_a_share_consumer_and_a_streams_program(kafka_tools: Callable[[str], Too
     except ConfigError as exc:
         pytest.skip(str(exc))
     with running_cluster([version], tmp_path, kafka_tools) as cluster:
+        cluster.store_min_isr()
         cluster.tool("features", "upgrade", "--release-version", version.rpartition(".")[0])
         for topic in ("lines", "words"):
             cluster.ask(f"TOPIC CREATE {topic} partitions=2 replication=1")

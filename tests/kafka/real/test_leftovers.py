@@ -16,13 +16,14 @@ from tests.kafka.lab.kafka_controller import AT_3_9, KafkaController
 from tests.kafka.lab.records import Records, segments_of
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.support.checking import check, printed_commands, repeating
+from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.polling import eventually
 from tests.support.releases import SOURCES, check_out, run_release
 from yakt import cli
 from yakt.client.trio_client import open_client
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.lab.dev.own_command import yakt_command
 from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.state import load_image
@@ -160,7 +161,7 @@ def wait_for_snapshot(directory, offset):
 
 @asynccontextmanager
 async def open_scene(kafka_tools, directory, nodes, versions):
-    configs, ports = for_brokers(dev_configs(directory, nodes=nodes, base_port=0), len(versions))
+    configs, ports = for_brokers(configs_like_kafka(directory, nodes=nodes, base_port=0), len(versions))
     configs = [attrs.evolve(config, http=None) for config in configs]
     async with trio.open_nursery() as nursery:
         scene = Scene(kafka_tools(NEWEST), nursery)

@@ -13,11 +13,12 @@ from tests.kafka.lab.one_controller import brokers_on, in_thread
 from tests.kafka.lab.records import Records, segments_of
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.support.cluster import ask, find_leader, ok
+from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.polling import until
 from yakt.batch import RecordBatch
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.metadata.codec import encode
 from yakt.metadata.records import NoOpRecord
 from yakt.server.parts import new_uuid
@@ -118,7 +119,7 @@ async def test_a_broker_that_meets_a_leader_before_its_first_commit_never_uses_a
     """A voter and the broker miss a week. Another voter fails, so commits wait until the first has caught up."""
     tools = kafka_tools(version)
     properties = {FIRST_CHECK: "3600000", "log.retention.check.interval.ms": "100"}
-    configs, ports = for_brokers(dev_configs(tmp_path, nodes=3, base_port=0), 1)
+    configs, ports = for_brokers(configs_like_kafka(tmp_path, nodes=3, base_port=0), 1)
     async with open_cluster(configs, tmp_path, print) as servers:
         node = servers.node(1)
         broker = servers.add_broker(11, ports[11], tools.release, more=properties)
@@ -172,7 +173,7 @@ def last_epoch(node):
 async def test_a_starting_broker_that_has_begun_to_replay_gets_no_newer_snapshot(kafka_tools, tmp_path, version):
     """The broker loads the only snapshot. While it fetches a week of log, the node writes another, and restarts."""
     tools = kafka_tools(version)
-    [config], ports = for_brokers(dev_configs(tmp_path, nodes=1, base_port=0), 1)
+    [config], ports = for_brokers(configs_like_kafka(tmp_path, nodes=1, base_port=0), 1)
     on_request = attrs.evolve(config.log, snapshot_bytes=2**40, snapshot_interval_ms=2**40)
     async with open_cluster([attrs.evolve(config, log=on_request)], tmp_path, print) as servers:
         node = servers.node(1)

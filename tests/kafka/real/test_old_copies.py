@@ -214,6 +214,7 @@ def test_brokers_that_start_newest_snapshot_first_keep_the_records_of_all_snapsh
     """Follows "The brokers' volumes were rolled back too" in docs/empty-disks.md."""
     with running_cluster([release] * 3, tmp_path, kafka_tools) as cluster:
         if has_elr:
+            cluster.store_min_isr()
             cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         records = Records(cluster)
         roll_back_to_differing_snapshots(cluster, records)

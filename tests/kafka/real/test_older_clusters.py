@@ -14,10 +14,11 @@ from tests.kafka.lab.kafka_only import ZooKeeper, ZooKeeperBroker
 from tests.kafka.lab.releases import BEFORE_RELEASE, OLDEST, OLDEST_KRAFT
 from tests.kafka.real.reassigning import WAIT_S
 from tests.ops.roll.rolls import Rolls
+from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.polling import eventually
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.lab.dev.own_command import yakt_command
 from yakt.lab.dev.releases import cached_release
 
@@ -27,7 +28,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow, BEFORE_RELEASE]
 @asynccontextmanager
 async def running(version, directory, *, has_zookeeper):
     """The brokers 11 and 12 with two topics, and their nursery. In KRaft mode, 11 is also the controller."""
-    [config], ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 2)
+    [config], ports = for_brokers(configs_like_kafka(directory, nodes=1, base_port=0), 2)
     controller = config.kafka.listen
     common = {"release": cached_release(version, print), "report": print}
     more = {"log.cleaner.enable": "false", "replica.lag.time.max.ms": "2000", "broker.session.timeout.ms": "6000"}

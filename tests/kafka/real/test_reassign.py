@@ -20,11 +20,12 @@ from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.lab.tools import Tools
 from tests.kafka.real.reassigning import EARLIER_THROTTLES, SESSION_MS, TOPIC, WAIT_S, Scene, writing
 from tests.ops.reassign.clusters import arguments
+from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.polling import until
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.ops.brokers.admin import ConfigChange, Operation, Resource
 from yakt.ops.brokers.cluster_arguments import open_admin
 from yakt.ops.reassign.sources import assignment_of_cluster, assignment_of_files
@@ -38,7 +39,7 @@ FIRST = "11:12,12:11,11:12,12:11,11:12,12:11"
 @asynccontextmanager
 async def running(controller: str, tools: Tools, directory: Path) -> AsyncIterator[Scene]:
     """One controller, which is "yakt" or "kafka", and the brokers 11, 12 and 13."""
-    [config], ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 3)
+    [config], ports = for_brokers(configs_like_kafka(directory, nodes=1, base_port=0), 3)
     settings = attrs.evolve(config.controller, broker_session_timeout_ms=SESSION_MS)
     config = attrs.evolve(config, http=None, controller=settings)
     voters = [f"{config.node.id}@{config.kafka.listen}"]
@@ -160,7 +161,9 @@ async def test_replicas_move_and_every_acknowledged_record_stays(
     kafka_tools: Callable[[str], Tools], controller: str, version: str, tmp_path: Path
 ) -> None:
     async with running(controller, kafka_tools(version), tmp_path) as scene:
-        if (controller, version) == ("yakt", NEWEST):  # A new cluster of YAKt has the level of 3.9, without cordons.
+        if (controller, version) == ("yakt", NEWEST):  # The node has the level of 3.9, without cordons.
+            defaults = "--entity-type", "brokers", "--entity-default"
+            await scene.tool("configs", "--alter", *defaults, "--add-config", "min.insync.replicas=1")
             await scene.tool("features", "upgrade", "--release-version", version.rpartition(".")[0])
         await scene.tool("topics", "--create", "--topic", TOPIC, "--replica-assignment", FIRST)
         await scene.wait_replicas(lambda replicas: count(replicas) == [6, 6, 0])

@@ -20,10 +20,11 @@ from tests.kafka.lab import checks, load
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.kafka.real.reassigning import LISTS, RATES, SESSION_MS, TOPIC, WAIT_S, Scene, writing
 from tests.ops.reassign.clusters import arguments
+from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.polling import until
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.lab.dev.own_command import yakt_command
 from yakt.ops.brokers.admin import ConfigChange, Operation, Resource
 from yakt.ops.brokers.cluster_arguments import open_admin
@@ -46,7 +47,7 @@ def mount(stack, path, size):
 @asynccontextmanager
 async def running(tools, directory, disks):
     """A disk of size 0 is a further directory on the broker's first disk."""
-    [config], ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 3)
+    [config], ports = for_brokers(configs_like_kafka(directory, nodes=1, base_port=0), 3)
     async with AsyncExitStack() as stack:
         brokers = {}
         for number, port in ports.items():

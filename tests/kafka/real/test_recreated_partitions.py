@@ -113,6 +113,7 @@ def tiered_cluster(kafka_tools, tmp_path_factory):
     path = tmp_path_factory.mktemp("tiered")
     with running_cluster([TIERED_RELEASE], path, kafka_tools, allow_tiered_storage, has_brokers_up=False) as cluster:
         start_with_tiered_storage(cluster, path / "archive")
+        cluster.store_min_isr()
         cluster.tool("features", "upgrade", "--release-version", TIERED_RELEASE.rpartition(".")[0])  # for share groups
         cluster.ask("TOPIC CREATE first")
         cluster.ask(f"CONFIG SET topic/first {ARCHIVE_AT_ONCE}")

@@ -61,6 +61,7 @@ def has_actual_directories(cluster, broker_id):
 def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, tmp_path, release, has_elr, log_dirs):
     with running_cluster([release] * 2, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
         if has_elr:
+            cluster.store_min_isr()
             cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         cluster.broker(11).log_dirs = log_dirs
         cluster.start(11, 12)
@@ -99,6 +100,7 @@ def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, t
 def test_offline_partitions_return_after_a_new_minimum_a_copied_disk_and_the_loss_of_all_disks(kafka_tools, tmp_path):
     with running_cluster([NEWEST] * 2, tmp_path, kafka_tools) as cluster:
         cluster.ask("CONFIG SET broker/ min.insync.replicas=2")
+        cluster.store_min_isr()
         cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         cluster.ask("TOPIC CREATE single assignment=[[11]]")
         cluster.ask("TOPIC CREATE both assignment=[[11,12]]")
@@ -135,6 +137,7 @@ def recreate_meta_properties(cluster, broker_id):
 @BEFORE_RELEASE
 def test_a_leader_that_lost_power_does_not_replace_an_intact_replica_with_a_new_id(kafka_tools, tmp_path):
     with running_cluster([NEWEST] * 2, tmp_path, kafka_tools) as cluster:
+        cluster.store_min_isr()
         cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         cluster.ask("TOPIC CREATE t assignment=[[11,12]] config.min.insync.replicas=2")
         records = Records(cluster)
@@ -171,6 +174,7 @@ def read_as_new_group(cluster, topic, group):
 def test_new_directory_ids_on_intact_disks_and_on_ephemeral_ones(kafka_tools, tmp_path, release, has_elr):
     with running_cluster([release] * 2, tmp_path, kafka_tools) as cluster:
         if has_elr:
+            cluster.store_min_isr()
             cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         topics = ("both", "named", "unclean")
         for topic in topics:

@@ -15,10 +15,11 @@ from tests.kafka.lab.log_messages import TOO_FEW_REPLICAS
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.ops.roll.rolls import Rolls
 from tests.support.follower import following
+from tests.support.kafka_defaults import configs_like_kafka
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
-from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.configs import for_brokers
 from yakt.lab.dev.own_command import yakt_command
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -233,7 +234,7 @@ async def test_combined_servers_are_rolled_under_writes_but_not_while_one_is_dow
 @BEFORE_RELEASE
 async def test_six_brokers_in_three_racks_take_three_rounds_before_kafkas_dedicated_controllers(kafka_tools, tmp_path):
     tools = kafka_tools(NEWEST)
-    places, ports = for_brokers(dev_configs(tmp_path, nodes=3, base_port=0), 6)
+    places, ports = for_brokers(configs_like_kafka(tmp_path, nodes=3, base_port=0), 6)
     voters = [f"{place.node.id}@{place.peer.listen}" for place in places]
     common = {"voters": voters, "release": tools.release, "report": print}
     controllers = [
@@ -310,7 +311,7 @@ async def check_an_unsafe_outage(follower, brokers, bootstrap):
 
 @BEFORE_RELEASE
 async def test_real_brokers_and_their_yakt_nodes_are_rolled_under_writes(kafka_tools, tmp_path):
-    configs, ports = for_brokers(dev_configs(tmp_path, nodes=3, base_port=0), 3)
+    configs, ports = for_brokers(configs_like_kafka(tmp_path, nodes=3, base_port=0), 3)
     async with trio.open_nursery() as nursery, open_cluster(configs, tmp_path, print) as cluster:
         for (one, port), version in zip(ports.items(), (OLDEST, NEWEST, NEWEST), strict=True):
             cluster.add_broker(one, port, kafka_tools(version).release, replication=3, more=SETTINGS)

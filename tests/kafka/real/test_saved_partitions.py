@@ -114,6 +114,7 @@ def test_the_topics_that_fit_on_the_other_brokers_keep_their_records_also_after_
 def test_a_lower_replication_factor_saves_the_topics_that_are_on_all_brokers(kafka_tools, tmp_path, monkeypatch):
     run = partial(subprocess.run, cwd=tmp_path, check=True, timeout=WAIT_S)
     with running_cluster([NEWEST] * 3, tmp_path, kafka_tools) as cluster, ExitStack() as stack:
+        cluster.store_min_isr()
         cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         cluster.ask("TOPIC CREATE alone assignment=[[11]] config.retention.ms=-1")
         cluster.ask("TOPIC CREATE ahead assignment=[[11,12,13]] config.retention.ms=-1 config.min.insync.replicas=1")

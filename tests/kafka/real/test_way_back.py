@@ -14,11 +14,11 @@ from tests.kafka.lab.releases import EACH_RELEASE, NEWEST
 from tests.kafka.lab.tools import Tools
 from tests.ops.backup.commands import restore, start, yakt
 from tests.support.cluster import ask, ok
+from tests.support.kafka_defaults import configs_like_kafka
 from yakt.batch import LeaderChange
 from yakt.ids import ZERO_UUID, Offset
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import Cluster, open_cluster
-from yakt.lab.dev.configs import dev_configs
 from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk
 from yakt.storage.files import OsFiles
@@ -34,7 +34,7 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
     kafka_tools: Callable[[str], Tools], version: str, tmp_path: Path
 ) -> None:
     tools = kafka_tools(version)
-    [config] = [attrs.evolve(one, http=None) for one in dev_configs(tmp_path, nodes=1, base_port=0)]
+    [config] = [attrs.evolve(one, http=None) for one in configs_like_kafka(tmp_path, nodes=1, base_port=0)]
     assert config.kafka is not None
     data, address = config.node.data, config.kafka.listen
     async with open_cluster([config], tmp_path, lambda line: None) as cluster:
@@ -92,7 +92,7 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
 
 async def cluster_that_leaves_for_kafka(tools, tmp_path):
     """The configurations of three stopped nodes, and Kafka's controllers for their directories."""
-    configs = [attrs.evolve(one, http=None) for one in dev_configs(tmp_path, nodes=3, base_port=0)]
+    configs = [attrs.evolve(one, http=None) for one in configs_like_kafka(tmp_path, nodes=3, base_port=0)]
     async with open_cluster(configs, tmp_path, lambda line: None) as cluster:
         await start(cluster, 1, 2, 3)
         await ok(cluster.node(1), "CONFIG SET broker/ log.retention.ms=777000 timeout=60000")

@@ -1,11 +1,13 @@
 """Replaces one controller as an operator would: with `yakt example-config --from-kafka`, and then `yakt serve`."""
 
+import json
 import os
 import re
 import shutil
 import tomllib
 from pathlib import Path
 
+from tests.support.kafka_defaults import CONTROLLER
 from yakt.cli import main
 from yakt.ops.migration import delegation_tokens
 from yakt.ops.migration.kafka_properties import LINE_PORT, PEER_PORT
@@ -33,7 +35,7 @@ def run(connection):
     if main(["example-config", "--from-kafka", str(PROPERTIES)]):
         return
     (file,) = Path().glob("node*.toml")
-    file.write_text(_with_voters(_with_acls_enforced(file.read_text())))
+    file.write_text(_with_voters(_with_kafka_defaults(_with_acls_enforced(file.read_text()))))
 
     line_port = tomllib.loads(file.read_text())["line"]["listen"].rpartition(":")[2]
     print(f"configured: pid={os.getpid()} line_port={line_port}")
@@ -45,6 +47,14 @@ def _with_acls_enforced(text):
     if re.search(r"(?m)^authorizer\.class\.name=.*\.StandardAuthorizer$", PROPERTIES.read_text()):
         return text.replace("super_users = []", 'super_users = ["User:nobody"]')
     return text
+
+
+def _with_kafka_defaults(text):
+    """Kafka's tests expect Kafka's defaults, where YAKt has safer ones."""
+    chosen = tomllib.loads(text).get("controller", {})
+    lines = "".join(f"{key} = {json.dumps(value)}\n" for key, value in CONTROLLER.items() if key not in chosen)
+    text, count = re.subn(r"(?m)^\[controller\].*\n", rf"\g<0>{lines}", text)
+    return text if count else f"{text}\n[controller]\n{lines}"
 
 
 def _with_voters(text):

@@ -156,6 +156,15 @@ def test_the_commands_for_an_overridden_file_never_lower_what_another_finding_ha
     assert changes(note) == [f"name 11 {MS}=-1"]
 
 
+def test_a_stored_min_isr_is_noted_only_where_the_file_has_a_higher_one():
+    key = "min.insync.replicas"
+    files = [{key: "3"}, {key: "2"}, {key: "1"}, {}, {key: "${env:MIN_ISR}"}]
+    configs = {broker_id: {key: EffectiveConfig("2", ConfigSource.CLUSTER)} for broker_id in range(11, 16)}
+    note = findings(configs=configs, overridden=dict(enumerate(files, 11)))["file_min_isr_overridden"]
+    assert f"{key} is 2 instead of 3 on broker 11," in note["consequence"]
+    assert note["count"] == 1
+
+
 def test_an_overridden_cleanup_policy_gets_a_command_only_if_that_removes_less():
     assert changes(overridden(POLICY, *[("compact,delete", {POLICY: "compact"})] * 2)) == [f"default {POLICY}=compact"]
     assert not overridden(POLICY, *[("delete", {POLICY: "compact"})] * 2).get("commands")

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.min_isr import min_isr_in_log
 from yakt.image.state import State
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, TRANSACTION_VERSION
 from yakt.metadata.findings import Finding, Risk
@@ -11,7 +12,7 @@ from yakt.metadata.recommended import MIN_ISR
 from yakt.metadata.rows import BROKER_CONFIG
 from yakt.queries.check.advice import ALL_BROKERS, may_store_default, set_config, set_features
 from yakt.queries.check.facts import Facts
-from yakt.queries.check.topics import TopicSurvey, min_isr_in_log
+from yakt.queries.check.topics import TopicSurvey
 from yakt.queries.newer_features import newer_levels
 
 

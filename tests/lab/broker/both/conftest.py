@@ -59,6 +59,7 @@ def stage(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
             real.broker(broker_id).more = SETTINGS | CLEANING | ONLY_REAL
             real.broker(broker_id).log_dirs = 1
         real.start(*BROKERS)
+        real.store_min_isr()
         real.ask(
             "FEATURE SET metadata.version=30 eligible.leader.replicas.version=1 group.version=1 transaction.version=1"
         )
