@@ -35,12 +35,13 @@ class ShortFiles:
 
     def _command(self, path):
         config = self._configs[path.stem]
+        line = config.line.listen
         voters = ", ".join(f'{{ id = {voter.id}, address = "{voter.address}" }}' for voter in config.cluster.voters)
         path.write_text(
             f'cluster = {{ id = "{config.cluster.id}", voters = [{voters}] }}\n'
             f'node = {{ id = {config.node.id}, data = "{config.node.data}" }}\n'
             f'peer = {{ listen = "{config.peer.listen}" }}\n'
-            f'line = {{ listen = "{self._line_host}:{config.line.listen.port}", advertised = "{config.line.listen}" }}\n'
+            f'line = {{ listen = "{self._line_host}:{line.port}", advertised = "{line}" }}\n'
             f'kafka = {{ listen = "{config.kafka.listen}" }}\n'
             f"{self.added_lines[config.node.id]}"
         )

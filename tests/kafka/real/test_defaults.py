@@ -58,121 +58,127 @@ def commit_offset(cluster, topic):
         assert consumer.committed([TopicPartition(topic, 0)], WAIT_S)[0].offset == 1
 
 
-@pytest.mark.parametrize("release", OLDEST_AND_NEWEST, scope="class")
-class TestThreeBrokers:
-    @pytest.fixture(scope="class")
-    def delay(self):
-        with closing(CommitDelay()) as delay:
-            yield delay
+@pytest.fixture(scope="module", params=OLDEST_AND_NEWEST)
+def release(request):
+    return request.param
 
-    @pytest.fixture(scope="class")
-    def cluster(self, kafka_tools, tmp_path_factory, release, delay):
-        """Each broker has a second listener, behind a proxy that can delay a commit."""
-        directory = tmp_path_factory.mktemp("defaults")
-        with ShortFiles().running([release] * 3, directory, kafka_tools) as cluster:
-            _, ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 3)
-            for broker in cluster.processes.brokers.values():
-                port = ports[broker.id]
-                broker.more |= {
-                    "listeners": f"PLAINTEXT://{broker.address},PROXIED://127.0.0.1:{port}",
-                    "advertised.listeners": f"PLAINTEXT://{broker.address},PROXIED://127.0.0.1:{delay.proxy(port)}",
-                    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,PROXIED:PLAINTEXT",
-                }
-            cluster.start(*BROKERS)
-            yield cluster
-            processes.kill_all(cluster.processes.brokers.values())
 
-    def test_the_cluster_has_the_levels_of_its_brokers_and_min_isr_2_and_logs_that(self, cluster, release):
-        assert levels_of(cluster) == parse_release(release).levels
-        assert "min.insync.replicas=2" in cluster.tool(
-            "configs", "--describe", "--entity-type", "brokers", "--entity-default"
-        )
-        logged = "".join(node.log_path.read_text() for node in cluster.processes.nodes.values())
-        assert "the new cluster gets min.insync.replicas=2" in logged
-        assert ("takes the feature levels of its first Kafka broker" in logged) == (release != OLDEST)
+@pytest.fixture(scope="module")
+def delay():
+    with closing(CommitDelay()) as delay:
+        yield delay
 
-    def test_a_delayed_commit_of_javas_producer_exposes_no_aborted_record(
-        self, cluster, release, delay, kafka_tools, tmp_path
-    ):
-        """The manual says that brokers of the oldest release still expose the record."""
-        cluster.tool("topics", "--create", "--topic", "payments")
-        proxy = cluster.broker(11).more["advertised.listeners"].rpartition("//")[2]
-        properties = tmp_path / "producer.properties"
-        properties.write_text(f"bootstrap.servers={proxy}\ntransactional.id=payer\nrequest.timeout.ms=5000\n")
-        with closing(JavaClients(kafka_tools(NEWEST).release)) as java:
-            java.open(properties)
-            delay.commit_and_abort(java, "payments")
-        Records(cluster).produce("payments", count=1)  # Nobody can read this before both transactions have ended.
 
-        def read():
-            return [value for _, _, value in load.read_all(cluster.bootstrap, "payments")]
+@pytest.fixture(scope="module")
+def cluster(kafka_tools, tmp_path_factory, release, delay):
+    """Each broker has a second listener, behind a proxy that can delay a commit."""
+    directory = tmp_path_factory.mktemp("defaults")
+    with ShortFiles().running([release] * 3, directory, kafka_tools) as cluster:
+        _, ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 3)
+        for broker in cluster.processes.brokers.values():
+            port = ports[broker.id]
+            broker.more |= {
+                "listeners": f"PLAINTEXT://{broker.address},PROXIED://127.0.0.1:{port}",
+                "advertised.listeners": f"PLAINTEXT://{broker.address},PROXIED://127.0.0.1:{delay.proxy(port)}",
+                "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,PROXIED:PLAINTEXT",
+            }
+        cluster.start(*BROKERS)
+        yield cluster
+        processes.kill_all(cluster.processes.brokers.values())
 
-        exposed = ["aborted"] if release == OLDEST else []
-        assert eventually(read, lambda values: "payments 0" in values) == ["committed", *exposed, "payments 0"]
 
-    def test_a_pattern_does_not_delete_the_groups_offsets(self, cluster):
-        cluster.tool("topics", "--create", "--topic", "old-offsets")
-        commit_offset(cluster, "old-offsets")
-        said = cluster.tools().run(
-            "topics", "--bootstrap-server", cluster.bootstrap, "--delete", "--topic", ".*offsets"
-        )
-        assert said.status != 0
-        assert "protect_internal_topics = false" in said.out + said.err
-        names = {row.pairs["name"] for row in cluster.ask("TOPIC LIST").rows}
-        assert names & {"old-offsets", "__consumer_offsets"} == {"__consumer_offsets"}
+def test_the_cluster_has_the_levels_of_its_brokers_and_min_isr_2_and_logs_that(cluster, release):
+    assert levels_of(cluster) == parse_release(release).levels
+    assert "min.insync.replicas=2" in cluster.tool(
+        "configs", "--describe", "--entity-type", "brokers", "--entity-default"
+    )
+    logged = "".join(node.log_path.read_text() for node in cluster.processes.nodes.values())
+    assert "the new cluster gets min.insync.replicas=2" in logged
+    assert ("takes the feature levels of its first Kafka broker" in logged) == (release != OLDEST)
 
-    def test_records_survive_the_lost_disk_of_their_leader_with_a_restart_at_once(self, cluster):
-        cluster.tool("topics", "--create", "--topic", "orders")
-        assert sorted(partition_of(cluster, "orders")["replicas"]) == list(BROKERS)
-        records = Records(cluster)
-        records.produce("orders")
-        lose_disk(cluster, partition_of(cluster, "orders")["leader"])
-        wait_for_isr(cluster, "orders", BROKERS)
-        records.produce("orders")
-        assert records.read("orders") == records.acknowledged["orders"]
 
-    @BEFORE_RELEASE
-    def test_records_survive_the_lost_disk_of_each_broker_in_turn(self, cluster):
-        """In the end, only replicas that were rebuilt have the first records."""
-        cluster.tool("topics", "--create", "--topic", "invoices")
-        records = Records(cluster)
-        for broker_id in BROKERS:
-            records.produce("invoices")
-            lose_disk(cluster, broker_id)
-            wait_for_isr(cluster, "invoices", BROKERS)
-        assert records.read("invoices") == records.acknowledged["invoices"]
+def test_a_delayed_commit_of_javas_producer_exposes_no_aborted_record(cluster, release, delay, kafka_tools, tmp_path):
+    """The manual says that brokers of the oldest release still expose the record."""
+    cluster.tool("topics", "--create", "--topic", "payments")
+    proxy = cluster.broker(11).more["advertised.listeners"].rpartition("//")[2]
+    properties = tmp_path / "producer.properties"
+    properties.write_text(f"bootstrap.servers={proxy}\ntransactional.id=payer\nrequest.timeout.ms=5000\n")
+    with closing(JavaClients(kafka_tools(NEWEST).release)) as java:
+        java.open(properties)
+        delay.commit_and_abort(java, "payments")
+    Records(cluster).produce("payments", count=1)  # Nobody can read this before both transactions have ended.
 
-    @BEFORE_RELEASE
-    def test_records_survive_the_lost_disk_of_the_last_in_sync_replica(self, cluster, release):
-        """Without eligible leader replicas, the partition waits for the operator, who gets the command from EXPLAIN."""
-        cluster.tool("topics", "--create", "--topic", "refunds")
-        leader, second, third = partition_of(cluster, "refunds")["replicas"]
-        records = Records(cluster)
-        cluster.terminate(third)
-        records.produce("refunds")
-        cluster.terminate(second)
+    def read():
+        return [value for _, _, value in load.read_all(cluster.bootstrap, "payments")]
 
-        # A record that only the leader could store is not acknowledged.
-        errors = []
-        producer = Producer({"bootstrap.servers": cluster.broker(leader).address, "retries": 0, "log_level": 0})
-        producer.produce("refunds", b"lone", on_delivery=lambda error, _: errors.append(error))
-        assert producer.flush(WAIT_S) == 0
-        assert "NOT_ENOUGH_REPLICAS" in errors[0].name()
+    exposed = ["aborted"] if release == OLDEST else []
+    assert eventually(read, lambda values: "payments 0" in values) == ["committed", *exposed, "payments 0"]
 
-        lose_disk(cluster, leader)
-        cluster.start(third, second)
-        if release == OLDEST:
-            assert partition_of(cluster, "refunds")["leader"] in (None, -1)
-            for row in cluster.ask("PARTITION LIST leaderless=true").rows:
-                cluster.ask(f"PARTITION LEADER {row.pairs['topic']}:{row.pairs['partition']} to={second} unclean=true")
-        wait_for_isr(cluster, "refunds", BROKERS)
-        assert records.read("refunds") == records.acknowledged["refunds"]
+
+def test_a_pattern_does_not_delete_the_groups_offsets(cluster):
+    cluster.tool("topics", "--create", "--topic", "old-offsets")
+    commit_offset(cluster, "old-offsets")
+    said = cluster.tools().run("topics", "--bootstrap-server", cluster.bootstrap, "--delete", "--topic", ".*offsets")
+    assert said.status != 0
+    assert "protect_internal_topics = false" in said.out + said.err
+    names = {row.pairs["name"] for row in cluster.ask("TOPIC LIST").rows}
+    assert names & {"old-offsets", "__consumer_offsets"} == {"__consumer_offsets"}
+
+
+def test_records_survive_the_lost_disk_of_their_leader_with_a_restart_at_once(cluster):
+    cluster.tool("topics", "--create", "--topic", "orders")
+    assert sorted(partition_of(cluster, "orders")["replicas"]) == list(BROKERS)
+    records = Records(cluster)
+    records.produce("orders")
+    lose_disk(cluster, partition_of(cluster, "orders")["leader"])
+    wait_for_isr(cluster, "orders", BROKERS)
+    records.produce("orders")
+    assert records.read("orders") == records.acknowledged["orders"]
+
+
+@BEFORE_RELEASE
+def test_records_survive_the_lost_disk_of_each_broker_in_turn(cluster):
+    """In the end, only replicas that were rebuilt have the first records."""
+    cluster.tool("topics", "--create", "--topic", "invoices")
+    records = Records(cluster)
+    for broker_id in BROKERS:
+        records.produce("invoices")
+        lose_disk(cluster, broker_id)
+        wait_for_isr(cluster, "invoices", BROKERS)
+    assert records.read("invoices") == records.acknowledged["invoices"]
+
+
+@BEFORE_RELEASE
+def test_records_survive_the_lost_disk_of_the_last_in_sync_replica(cluster, release):
+    """Without eligible leader replicas, the partition waits for the operator, who gets the command from EXPLAIN."""
+    cluster.tool("topics", "--create", "--topic", "refunds")
+    leader, second, third = partition_of(cluster, "refunds")["replicas"]
+    records = Records(cluster)
+    cluster.terminate(third)
+    records.produce("refunds")
+    cluster.terminate(second)
+
+    # A record that only the leader could store is not acknowledged.
+    errors = []
+    producer = Producer({"bootstrap.servers": cluster.broker(leader).address, "retries": 0, "log_level": 0})
+    producer.produce("refunds", b"lone", on_delivery=lambda error, _: errors.append(error))
+    assert producer.flush(WAIT_S) == 0
+    assert "NOT_ENOUGH_REPLICAS" in errors[0].name()
+
+    lose_disk(cluster, leader)
+    cluster.start(third, second)
+    if release == OLDEST:
+        assert partition_of(cluster, "refunds")["leader"] in (None, -1)
+        for row in cluster.ask("PARTITION LIST leaderless=true").rows:
+            cluster.ask(f"PARTITION LEADER {row.pairs['topic']}:{row.pairs['partition']} to={second} unclean=true")
+    wait_for_isr(cluster, "refunds", BROKERS)
+    assert records.read("refunds") == records.acknowledged["refunds"]
 
 
 @pytest.mark.parametrize("count", [1, pytest.param(2, marks=BEFORE_RELEASE)])
-@pytest.mark.parametrize("release", OLDEST_AND_NEWEST)
-def test_fewer_brokers_take_writes_groups_and_transactions(kafka_tools, tmp_path, release, count):
-    with ShortFiles().running([release] * count, tmp_path, kafka_tools) as cluster:
+@pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
+def test_fewer_brokers_take_writes_groups_and_transactions(kafka_tools, tmp_path, version, count):
+    with ShortFiles().running([version] * count, tmp_path, kafka_tools) as cluster:
         for broker in cluster.processes.brokers.values():
             broker.more |= ONE_REPLICA
         cluster.start(*cluster.processes.brokers)
@@ -193,12 +199,12 @@ def test_fewer_brokers_take_writes_groups_and_transactions(kafka_tools, tmp_path
 
 
 @BEFORE_RELEASE
-@pytest.mark.parametrize("release", [OLDEST, *BETWEEN, NEWEST])
-def test_only_newer_brokers_leave_the_factor_of_an_automatic_topic_to_the_nodes(kafka_tools, tmp_path, release):
-    with ShortFiles().running([release] * 2, tmp_path, kafka_tools) as cluster:
+@pytest.mark.parametrize("version", [OLDEST, *BETWEEN, NEWEST])
+def test_only_newer_brokers_leave_the_factor_of_an_automatic_topic_to_the_nodes(kafka_tools, tmp_path, version):
+    with ShortFiles().running([version] * 2, tmp_path, kafka_tools) as cluster:
         cluster.start(11, 12)
         Records(cluster).produce("automatic", count=1)
-        leaves_it = parse_release(release) >= parse_release("4.3")
+        leaves_it = parse_release(version) >= parse_release("4.3")
         assert len(partition_of(cluster, "automatic")["replicas"]) == (2 if leaves_it else 1)
         processes.kill_all(cluster.processes.brokers.values())
 
