@@ -14,7 +14,7 @@ from tests.node.cluster import parse
 from tests.storage.fake_files import PowerCut
 from yakt.controller.bootstrap import plan_bootstrap
 from yakt.errors import RefusedError
-from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION
+from yakt.metadata.features import ELR_VERSION, KRAFT_VERSION, METADATA_VERSION
 from yakt.metadata.kafka_releases import NEWEST_RELEASE, parse_release
 from yakt.metadata.records import FeatureLevelRecord, NoOpRecord, UserScramCredentialRecord
 from yakt.metadata.rows import BROKER_CONFIG
@@ -169,11 +169,18 @@ def test_a_new_cluster_takes_the_levels_of_its_first_broker_and_min_isr_2(releas
     assert state_of(cluster.follower) == state_of(cluster.reload()) == (levels_of(release), "2")
 
 
-@pytest.mark.parametrize(("release", "chosen", "stored"), [("3.9", 1, None), ("4.4", 1, "1"), ("3.9", 3, "3")])
-def test_the_first_broker_brings_the_chosen_min_isr(release, chosen, stored):
-    cluster = Cluster(attrs.evolve(DEFAULTS, min_insync_replicas=chosen))
+@pytest.mark.parametrize("release", ["3.9", "4.4"])
+def test_the_first_broker_brings_the_chosen_min_isr(release):
+    cluster = Cluster(attrs.evolve(DEFAULTS, min_insync_replicas=3))
     start_broker(cluster, 11, release)
-    assert state_of(cluster.image) == (levels_of(release), stored)
+    assert state_of(cluster.image) == (levels_of(release), "3")
+
+
+def test_a_min_isr_of_1_from_an_example_file_does_not_override_the_files_of_the_first_brokers():
+    cluster = Cluster(attrs.evolve(DEFAULTS, min_insync_replicas=1))
+    start_broker(cluster, 11, "4.4")
+    without_elr = {name: level for name, level in levels_of("4.4").items() if name != ELR_VERSION}
+    assert state_of(cluster.image) == (without_elr, None)
 
 
 def test_a_first_broker_of_a_newer_kafka_brings_only_levels_that_all_nodes_support():

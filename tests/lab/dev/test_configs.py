@@ -10,9 +10,10 @@ import attrs
 import pytest
 
 from yakt.cli import main
-from yakt.config.file import load_config
+from yakt.config.file import load_config, parse_config
 from yakt.errors import ConfigError
-from yakt.lab.dev.configs import check_ports, dev_configs, format_config
+from yakt.lab.dev.configs import check_ports, dev_configs, for_brokers, format_config, with_oldest_release
+from yakt.metadata.kafka_releases import NEWEST_RELEASE
 from yakt.server import node
 
 pytestmark = pytest.mark.processes
@@ -85,3 +86,18 @@ async def test_without_its_packages_the_page_is_left_out(tmp_path: Path, monkeyp
     assert [config.http for config in dev_configs(tmp_path, nodes=3, base_port=None)] == [None] * 3
     with pytest.raises(ConfigError, match=r"-m pip install not_installed; or remove the table \[http\] @ \$\.http"):
         await node.run(config)
+
+
+@pytest.mark.parametrize(
+    ("versions", "release"),
+    [(["4.4.0", "3.9.1", "4.1.1"], "3.9"), (["4.2.1"], "4.2"), (["9.0.0"], NEWEST_RELEASE), ([], "")],
+)
+def test_a_new_cluster_has_the_levels_of_its_oldest_brokers(tmp_path, versions, release):
+    configs = with_oldest_release(dev_configs(tmp_path, nodes=3, base_port=0), versions)
+    assert [config.cluster.release_version for config in configs] == [release] * 3
+
+
+def test_nodes_for_test_brokers_have_kafkas_defaults_also_in_their_files(tmp_path):
+    [config], _ = for_brokers(dev_configs(tmp_path, nodes=1, base_port=0), 3)
+    controller = parse_config(format_config(config), "node1.toml").controller
+    assert (controller.min_insync_replicas, controller.protect_internal_topics) == (1, False)
