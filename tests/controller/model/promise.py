@@ -26,6 +26,6 @@ class Promise:
         self.damaged.add(broker_id)
 
     def note_isr(self, row, returned):
-        """`returned` has the brokers whose present process is active, and has reported its directory or joined the ISR."""
+        """`returned` has the brokers whose present process is active, and has reported its directory or caught up."""
         if row.leader != NO_LEADER:
             self.damaged -= returned.intersection(row.isr)
