@@ -12,6 +12,8 @@ class Script:
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.address = f"127.0.0.1:{self._listening.getsockname()[1]}"
         self.heard: list[str] = []
+        self.answers_ping = False
+        """Whether a PING at the start of a connection gets OK, and the script answers the line after it."""
         self._replies = list(replies)
         self._thread = threading.Thread(target=self._serve)
         self._thread.start()
@@ -24,6 +26,10 @@ class Script:
                 return
             with sock, sock.makefile("rb") as stream:
                 self.heard.append(stream.readline().decode().rstrip("\n"))
+                if self.answers_ping and self.heard[-1] == "PING":
+                    stream.readline()  # the blank line after it
+                    sock.sendall(b"OK\n")
+                    self.heard.append(stream.readline().decode().rstrip("\n"))
                 if self.heard[-1].startswith("HELLO"):
                     self.heard.append(stream.readline().decode().rstrip("\n"))
                 sock.sendall(reply.encode())

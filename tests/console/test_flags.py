@@ -160,7 +160,7 @@ def test_a_command_is_not_sent_after_a_refused_login(form, monkeypatch, capsys):
                 if word in replies:
                     connection.sendall(replies[word])
 
-    received, replies = [], {b"HELLO": b"OK\n", b"AUTH": b"ERR UNAUTHENTICATED applied=no\n"}
+    received, replies = [], {b"HELLO": b"OK\n", b"PING": b"OK\n", b"AUTH": b"ERR UNAUTHENTICATED applied=no\n"}
     monkeypatch.setenv("YAKT_PASSWORD", "wrong")
     with socket.create_server(("127.0.0.1", 0)) as listening, ThreadPoolExecutor() as pool:
         listening.settimeout(HANGS_S)

@@ -150,9 +150,10 @@ def test_log_is_a_subcommand_and_a_line(script: Callable[..., Script]) -> None:
 
 def test_a_password_is_read_from_standard_input(script: Callable[..., Script], monkeypatch: pytest.MonkeyPatch) -> None:
     server = script("OK\n")
+    server.answers_ping = True
     monkeypatch.setattr("sys.stdin", io.StringIO('"so] long"=\n'))
     assert cli.main(["scram", "set", "alice", "password=", "iterations=8192"]) == 0
-    assert server.heard == [r'scram set alice password="\"so] long\"=" iterations=8192']
+    assert server.heard == ["PING", r'scram set alice password="\"so] long\"=" iterations=8192']
 
 
 def test_it_imports_little() -> None:

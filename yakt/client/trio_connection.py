@@ -6,6 +6,7 @@ import trio
 
 from yakt.client.lines import LineReader, LineTooLongError, encode_lines
 from yakt.client.login import Login
+from yakt.client.plain_port import PROBE, PROBE_S, PlainPort
 from yakt.client.replies import Event, ReplyReader, Result
 from yakt.client.requests import ANSWER_S, LOGIN_S, check_login
 from yakt.client.tls import is_other_name, server_names
@@ -36,6 +37,9 @@ class TrioConnection:
         self._has_tls = not isinstance(stream, trio.SocketStream)
         self._lines = LineReader()
         self._replies = ReplyReader()
+        self._port = PlainPort(has_tls=self._has_tls)
+        self._refusal: list[bytes] = []
+        """The answer to a refused probe, until the caller has received it."""
 
     @classmethod
     async def open(
@@ -87,11 +91,27 @@ class TrioConnection:
         await trio.aclose_forcefully(self._stream)
 
     async def send(self, *lines: str) -> None:
-        """Send these lines together."""
+        """Send these lines together. Without TLS, a secret first waits for the port's OK: see `plain_port`.
+
+        So open the connection with a `hello` if a secret may be sent while other replies are due.
+        """
+        data = encode_lines(lines)
+        if self._port.needs_probe(lines) and not await self._probe():
+            return
         try:
-            await self._stream.send_all(encode_lines(lines))
+            await self._stream.send_all(data)
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             raise _lost() from None
+
+    async def _probe(self) -> bool:
+        """Whether the port answers with OK. Any other answer is kept for `receive_lines`."""
+        with trio.move_on_after(PROBE_S):
+            await self.send(*PROBE)
+            answer = await self.receive_lines()
+            if not self._port.takes_secrets:
+                self._refusal = answer
+            return self._port.takes_secrets
+        raise TimeoutError(f"no answer within {PROBE_S:g} s")
 
     async def send_eof(self) -> None:
         """Tell the node that no more lines follow: it answers those that it has, and closes the connection."""
@@ -105,6 +125,9 @@ class TrioConnection:
 
         A node that dies closes it too, so a reply is complete only if its `OK` or `ERR` line has come.
         """
+        if self._refusal:
+            refusal, self._refusal = self._refusal, []
+            return refusal
         while True:
             try:
                 data = await self._stream.receive_some(_RECEIVE_SIZE)
@@ -116,6 +139,7 @@ class TrioConnection:
             except LineTooLongError as exc:
                 raise ConnectionError(str(exc)) from None
             if lines or not data:
+                self._port.note(lines)
                 return lines
 
     async def receive(self) -> list[Result | Event]:

@@ -52,6 +52,25 @@ _POSSIBLE_STARTS = (
     URL_WITH_PASSWORD,
     r"https?://[\w.-]++:(?![0-9]*+(?![\w!%*+]))",  # No port follows, so the URL may be cut within its password.
 )
+_ANY_SECRET = f"{SECRET_WORD}|{SECRET_KEY}|{PRIVATE_KEY}|{URL_WITH_PASSWORD}"
+_LOGIN_WORDS = ("auth", "authenticate", "login", "scram")
+
+
+def may_hold_secret(line: str) -> bool:
+    """Whether a command may have a secret. In doubt it has, because the answer only delays the command.
+
+    This covers the options that `yakt.line.declarations` declares as secret, and the configs of
+    `yakt.metadata.redaction.is_secret`, which a test checks. Importing those would triple the start of a short command.
+    """
+    words = line.lower().split(maxsplit=3)
+    head = words[:3]  # A command's name has at most two words, and may follow a tag.
+    if any(word in _LOGIN_WORDS for word in head):
+        return True  # People leave out the key of a password.
+    if "config" in head and "set" in head and "broker/" in line.lower():
+        return True  # A plug-in's password may have any name.
+
+    has_values = "=" in line or len(words) > len(head)
+    return has_values and re.search(_ANY_SECRET, line) is not None
 
 
 def without_secrets(text: str) -> str:
