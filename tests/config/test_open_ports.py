@@ -1,15 +1,21 @@
 """A node starts with ports that are open to other machines only if its file says so."""
 
 import re
+import subprocess
 from pathlib import Path
 
+import attrs
 import pytest
 
 from tests.config.samples import OPEN, SMALL, TLS
 from yakt.cli import main
 from yakt.config.exposure import port_warnings, unchosen_exposure
 from yakt.config.file import load_config, parse_config
-from yakt.lab.dev.configs import format_config
+from yakt.lab.dev.configs import dev_configs, format_config
+from yakt.lab.dev.own_command import yakt_command
+from yakt.net.address import Address
+from yakt.ops.follow.node_settings import load_node_settings
+from yakt.server.reading import reading_config, refuse_unchosen_exposure
 
 ROOT = Path(__file__).parents[2]
 LOCAL = SMALL.replace("10.0.0.", "127.0.0.")
@@ -108,3 +114,54 @@ def test_files_that_have_not_chosen_can_get_another_node_but_do_not_pass_the_che
     assert main(["example-config", "--update", first, "--voters", "5@n5.example:7101"]) == 0
     assert main(["check-config", str(tmp_path / "node4.toml")]) == 5
     assert NO_LOGINS in capsys.readouterr().err
+
+
+def open_file(directory):
+    """The file of a single node that would listen on all addresses, and has not chosen."""
+    [config] = dev_configs(directory, nodes=1, base_port=0)
+    line = attrs.evolve(config.line, listen=config.line.listen._replace(host="0.0.0.0"))
+    (file := directory / "node.toml").write_text(format_config(attrs.evolve(config, line=line, http=None)))
+    return file, config
+
+
+def error_of(*words):
+    done = subprocess.run(yakt_command(*map(str, words)), capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode != 0
+    return done.stderr
+
+
+@pytest.mark.processes
+def test_a_node_refuses_before_it_touches_its_directory(tmp_path):
+    file, config = open_file(tmp_path)
+    assert NO_LOGINS in error_of("serve", file)
+    assert not config.node.data.exists()
+
+
+def test_commands_that_only_read_the_file_are_not_refused(tmp_path, capsys):
+    """A restore, its trial and a recovery load the file in this way."""
+    file, _ = open_file(tmp_path)
+    assert load_config(file).access.required is None
+    assert main(["probe", str(file)]) != 0
+    said = "".join(capsys.readouterr())
+    assert "refused" in said
+    assert NO_LOGINS not in said
+
+
+@pytest.mark.processes
+@pytest.mark.slow
+def test_opened_files_are_served_to_other_machines_only_if_that_is_allowed(tmp_path):
+    words = ("open", tmp_path, "--line", "0.0.0.0:0")
+    assert "add --allow-anonymous" in error_of(*words)
+    assert str(tmp_path) in error_of(*words, "--allow-anonymous")  # The next error is that the directory is empty.
+
+
+@pytest.mark.processes
+@pytest.mark.slow
+def test_a_follower_serves_other_machines_only_if_its_file_has_chosen(tmp_path):
+    [config] = dev_configs(tmp_path, nodes=1, base_port=0)
+    assert "write required = true in [access]" in error_of("follow", config.kafka.listen, "--line", "0.0.0.0:0")
+
+    for choice in (OPEN, KNOWN):
+        (file := tmp_path / "follower.toml").write_text(choice)
+        _, access, _ = load_node_settings(file)
+        refuse_unchosen_exposure(reading_config("", tmp_path, Address("0.0.0.0", 0), None, access=access), "")

@@ -158,6 +158,8 @@ class Cluster:
             settings.append(_table("[quorum]", recommended.DYNAMIC_QUORUM))
         if self.certs:
             settings += security.node_settings(self.certs, number)
+        else:
+            settings.append("[access]\nrequired = false\n")
         path = self.directory / f"node{number}.toml"
         path.write_text(recipes.pasted(path.read_text(), *settings))
         serve = run_release(self.sources, "serve", str(path))

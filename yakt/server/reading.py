@@ -56,6 +56,16 @@ def reading_config(
     )
 
 
+def refuse_unchosen_exposure(config: Config, advice: str) -> None:
+    """Raise YaktError if other machines could read everything, although nobody has chosen that."""
+    exposed = [str(one.listen) for one in config.listeners.values() if not is_loopback(one.listen.host)]
+    if exposed and config.access.required is None:
+        raise YaktError(
+            f"anyone who can reach {' or '.join(exposed)} could read all metadata, and download it with its SCRAM "
+            f"keys and passwords. {advice}"
+        )
+
+
 async def open_client_listeners(config: Config) -> Mapping[str, OpenListener]:
     """Open the line protocol and HTTP listeners. If an address cannot be used, raises YaktError that names
     its option.
@@ -90,7 +100,6 @@ async def serve(
     memory.begin_serving()
     if announce:
         start_supervised(nursery, "warnings about the log", _warn_of_doubts, service)
-        _warn_if_exposed(config)
         where = " ".join(f"{name} {one.address}" for name, one in listeners.items())
         with suppress(OSError):  # as for log lines, see `yakt.server.log_lines`
             print(f"yakt {view.role} of {view.name} serving: {where}", file=sys.stderr, flush=True)
@@ -110,12 +119,3 @@ async def _warn_of_doubts(service: ReadService) -> None:
                 logger.warning(doubt.text)
         told = len(doubts)
         await trio.sleep(DOUBTS_S)
-
-
-def _warn_if_exposed(config: Config) -> None:
-    exposed = [str(one.listen) for one in config.listeners.values() if not is_loopback(one.listen.host)]
-    if exposed and not config.access.requires_login:
-        logger.warning(
-            f"ports are open to all: whoever reaches {' or '.join(exposed)} can read all metadata, and download "
-            "it with its SCRAM keys and passwords; listen on 127.0.0.1 unless that is intended"
-        )

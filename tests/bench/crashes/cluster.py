@@ -184,7 +184,9 @@ def _configured(config: Config, setup: Setup, host: str) -> Config:
     controller = attrs.evolve(config.controller, **settings | setup.controller_settings)
     address = config.kafka.listen._replace(host=host)
     cluster = attrs.evolve(config.cluster, release_version=setup.release_version or "3.9")
-    return attrs.evolve(config, cluster=cluster, http=None, kafka=Listener(address, address), controller=controller)
+    access = attrs.evolve(config.access, required=False)
+    kafka = Listener(address, address)
+    return attrs.evolve(config, cluster=cluster, http=None, kafka=kafka, controller=controller, access=access)
 
 
 def _properties(setup: Setup) -> dict[str, str]:

@@ -78,6 +78,7 @@ def _configured(config, certs):
     return attrs.evolve(
         config,
         http=None,
+        access=attrs.evolve(config.access, required=False),
         peer=attrs.evolve(config.peer, tls=bool(certs)),
         kafka=Listener(address, address, tls=bool(certs)),
         tls=certs and TlsConfig(certs / f"{name}.pem", certs / f"{name}.key", certs / "ca.pem"),

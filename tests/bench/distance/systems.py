@@ -31,6 +31,7 @@ def yakt_commands(directory: Path, hosts: dict[int, str], sources: dict[int, Pat
             f'peer.listen = "{host}:{_PEER_PORT}"\n'
             f'line.listen = "{host}:7201"\n'
             f'kafka.listen = "{host}:{CLIENT_PORT}"\n'
+            "access.required = false\n"
         )
         commands[voter] = run_release(sources[voter], "serve", str(path))
     return commands

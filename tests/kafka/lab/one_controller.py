@@ -12,6 +12,7 @@ from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.polling import until
 from yakt.kafka import apis
 from yakt.kafka.messages.replicas import MetadataRequest
+from yakt.lab.broker.authorizer import rules_of, with_authorizer
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import for_brokers
@@ -24,6 +25,7 @@ in_thread = trio.to_thread.run_sync
 async def brokers_on(controller_kind, tools, directory, count, properties):
     """Yields the `Cluster` with the brokers 11, 12, …. The kind is "yakt" or "kafka", which gets the properties too."""
     [config], ports = for_brokers(configs_like_kafka(directory, nodes=1, base_port=0), count)
+    [config] = with_authorizer([config], rules_of(properties))
     async with trio.open_nursery() as nursery, open_cluster([config], directory, print) as servers:
         controller = servers.node(1)
         if controller_kind == "kafka":

@@ -1,5 +1,6 @@
 """The way out of docs/full-disks.md frees the brokers' disks, and spares the remote archive and the mirror."""
 
+import attrs
 import pytest
 
 from tests.docs.full_disks import WayOut
@@ -7,6 +8,7 @@ from tests.kafka.lab import connect, tiered
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.records import RECORDS, Records
 from tests.support.polling import eventually
+from yakt.config.settings import AccessConfig
 
 pytestmark = [pytest.mark.processes, pytest.mark.before_release]
 YEAR_MS = str(365 * 86_400_000)
@@ -19,12 +21,16 @@ DEFAULTS = {**AUTHORIZER, **tiered.QUICK_RETENTION, "log.retention.ms": "1"}
 TOPICS = ("archived", "plain")
 
 
+def configure(config):
+    return attrs.evolve(tiered.allow_tiered_storage(config), access=AccessConfig(super_users=("User:ANONYMOUS",)))
+
+
 def test_the_archive_and_the_mirror_keep_all_records(tmp_path, kafka_tools):
     release = kafka_tools(tiered.TIERED_RELEASE).release
 
     def new_cluster(name):
         (tmp_path / name).mkdir()
-        arguments = [release.version], tmp_path / name, kafka_tools, tiered.allow_tiered_storage
+        arguments = [release.version], tmp_path / name, kafka_tools, configure
         return running_cluster(*arguments, has_brokers_up=False)
 
     def mirroring():

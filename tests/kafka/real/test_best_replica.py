@@ -14,6 +14,7 @@ from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.lab.broker.wire import free_ports
 from tests.support.diverged_logs import AUTHORIZER, DivergedLogs, command_for, elect_with_yakt, explain_at
 from tests.support.polling import eventually
+from yakt.lab.broker.authorizer import rules_of, with_authorizer
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -62,7 +63,11 @@ def test_the_advised_election_keeps_the_acknowledged_records(kafka_tools, tmp_pa
             cluster.processes.start(broker_id)
         await cluster.processes.wait_serving(*broker_ids)
 
-    with ExitStack() as stack, running_cluster(releases, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+    def configure(config):
+        return with_authorizer([config], rules_of(AUTHORIZER))[0]
+
+    running = running_cluster(releases, tmp_path, kafka_tools, configure, has_brokers_up=False)
+    with ExitStack() as stack, running as cluster:
         brokers = cluster.processes.brokers
         for broker in brokers.values():
             broker.more = {**broker.more, **AUTHORIZER}

@@ -2,6 +2,7 @@
 
 import shutil
 
+import attrs
 import pytest
 
 from tests.kafka.lab.cluster import running_cluster
@@ -9,6 +10,7 @@ from tests.kafka.lab.releases import BEFORE_RELEASE, BETWEEN, NEWEST, OLDEST
 from tests.kafka.real.restoring import NODES, restore
 from tests.support.polling import eventually
 from yakt import cli
+from yakt.config.settings import AccessConfig
 from yakt.logfiles.state import load_image
 from yakt.metadata.config_keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
 
@@ -30,9 +32,13 @@ ACL ADD topic/orders principal=User:alice operation=READ
 QUOTA_ENTITIES = ("--user a --client b", "--client c --user-defaults", "--user d --client-defaults", "--client e")
 
 
+def ignoring_acls(config):
+    return attrs.evolve(config, access=AccessConfig(ignore_acls=True))
+
+
 @pytest.mark.parametrize("version", [NEWEST, *(pytest.param(one, marks=BEFORE_RELEASE) for one in (OLDEST, *BETWEEN))])
 def test_a_brokers_snapshot_with_every_config_is_verified_and_restored(kafka_tools, version, tmp_path, capsys):
-    with running_cluster([version], tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+    with running_cluster([version], tmp_path, kafka_tools, ignoring_acls, has_brokers_up=False) as cluster:
         broker, source = cluster.broker(11), tmp_path / "source"
         broker.more = {**broker.more, "metadata.log.max.snapshot.interval.ms": "1000"}
         cluster.start(11)

@@ -18,6 +18,7 @@ from typing import Any
 
 import attrs
 import pytest
+import yaml
 
 from tests.support.archives import ONLY_DATA
 from tests.support.polling import eventually
@@ -43,8 +44,22 @@ def run(*command: object, text: str = "", status: int | None = 0) -> "subprocess
     return done
 
 
+def _accepting_open_ports(text: str) -> list[str]:
+    """The options that the chart asks for if these values lack one of the two Secrets."""
+    values = yaml.safe_load(text) or {}
+    has_tls, has_logins = ((values.get(name) or {}).get("secretName") for name in ("tls", "logins"))
+    if has_logins:
+        return [] if has_tls else ["--set=settings.peer.tls=false"]
+    return ["--set=settings.access.required=false"]
+
+
 def helm(
-    home: Path, *words: object, values: Mapping[str, Any] | str, status: int | None = 0, chart: Path = CHART
+    home: Path,
+    *words: object,
+    values: Mapping[str, Any] | str,
+    status: int | None = 0,
+    chart: Path = CHART,
+    accepts_open_ports: bool = True,
 ) -> "subprocess.CompletedProcess[str]":
     """Run helm with nothing of the user's own settings, and with the cluster whose files are in `home`, if any.
 
@@ -53,6 +68,8 @@ def helm(
     environment = ("env", "-i", f"PATH={os.environ['PATH']}", f"HOME={home}", f"KUBECONFIG={home}/kubeconfig")
     environment += ("GOGC=off",)  # Helm ends too soon to need its garbage collector.
     text = values if isinstance(values, str) else json.dumps(values)
+    if accepts_open_ports and not any("values-production" in str(word) for word in words):
+        words += (*_accepting_open_ports(text),)
     return run(*environment, "helm", *words, chart, "--values", "-", text=text, status=status)
 
 

@@ -16,7 +16,7 @@ from tests.tools.chart.control_plane import CHART, helm, need, run, umbrella
 from tests.tools.chart.objects import EVERYTHING, SECURE, objects_of, pods_of
 from tests.tools.chart.rules import format_rules, rules
 from yakt import __version__
-from yakt.config.exposure import lockout_warning, port_warnings
+from yakt.config.exposure import lockout_warning, port_warnings, unchosen_exposure
 from yakt.config.file import parse_config
 from yakt.config.settings import Config
 from yakt.metadata import recommended
@@ -39,6 +39,28 @@ def config_of(rendered: str) -> Config:
 
 def test_the_chart_has_the_version_of_the_release() -> None:
     assert f"\nversion: {__version__}\n" in (CHART / "Chart.yaml").read_text()
+
+
+@pytest.mark.parametrize(
+    ("values", "option"),
+    [
+        ({}, "settings.access.required=false"),
+        ({"tls": SECURE["tls"]}, "settings.access.required=false"),
+        ({"logins": SECURE["logins"]}, "settings.peer.tls=false"),
+    ],
+)
+def test_open_ports_are_refused_until_the_named_value_is_set(tmp_path: Path, values: Any, option: str) -> None:
+    refused = helm(tmp_path, "template", "yakt", values=values, status=1, accepts_open_ports=False)
+    assert f"set {option} instead" in refused.stderr
+    rendered = helm(tmp_path, "template", f"--set={option}", "yakt", values=values, accepts_open_ports=False)
+    assert unchosen_exposure(config_of(rendered.stdout)) is None
+
+
+def test_logins_are_refused_beside_a_value_that_turns_them_off(tmp_path: Path) -> None:
+    values = {**SECURE, "settings": {"access": {"required": False}}}
+    assert "remove settings.access.required" in helm(tmp_path, "template", "yakt", values=values, status=1).stderr
+    values["settings"]["access"]["required"] = None
+    assert config_of(helm(tmp_path, "template", "yakt", values=values).stdout).access.requires_login
 
 
 def test_settings_reach_the_file_and_a_secure_node_has_nothing_to_warn_of(tmp_path: Path) -> None:
@@ -293,7 +315,8 @@ def test_openshift_can_choose_the_ids(tmp_path: Path) -> None:
 )
 def test_two_aliases_are_two_clusters(tmp_path: Path, values: dict[str, Any], names: list[str]) -> None:
     chart = umbrella(tmp_path / "platform", "east", "West_2")
-    both = {"east": {**EVERYTHING, **values}, "West_2": EVERYTHING}
+    common = {**EVERYTHING, "settings": {"access": {"required": False}}}
+    both = {"east": {**common, **values}, "West_2": common}
     rendered = helm(tmp_path, "template", "prod", values=both, chart=chart).stdout
     objects = objects_of(rendered)
     assert len({(one["kind"], one["metadata"]["name"]) for one in objects}) == 16
@@ -306,7 +329,8 @@ def test_two_aliases_are_two_clusters(tmp_path: Path, values: dict[str, Any], na
 
 @pytest.mark.parametrize("key", ["fullnameOverride", "nameOverride"])
 def test_two_aliases_cannot_share_their_pods(tmp_path: Path, key: str) -> None:
-    chart, values = umbrella(tmp_path / "platform", "east", "west"), {"east": {key: "same"}, "west": {key: "same"}}
+    chart = umbrella(tmp_path / "platform", "east", "west")
+    values = {alias: {**SECURE, key: "same"} for alias in ("east", "west")}
     assert "would share their pods" in helm(tmp_path, "template", "prod", values=values, chart=chart, status=1).stderr
 
 
