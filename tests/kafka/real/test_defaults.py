@@ -17,7 +17,6 @@ from tests.kafka.lab.streams import JavaClients
 from tests.support.checking import check
 from tests.support.polling import eventually
 from yakt.lab.dev import processes
-from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.metadata.kafka_releases import parse_release
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -74,9 +73,8 @@ def cluster(kafka_tools, tmp_path_factory, release, delay):
     """Each broker has a second listener, behind a proxy that can delay a commit."""
     directory = tmp_path_factory.mktemp("defaults")
     with ShortFiles().running([release] * 3, directory, kafka_tools) as cluster:
-        _, ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 3)
         for broker in cluster.processes.brokers.values():
-            port = ports[broker.id]
+            port = broker.port + 50  # This is in the range that the cluster has reserved.
             broker.more |= {
                 "listeners": f"PLAINTEXT://{broker.address},PROXIED://127.0.0.1:{port}",
                 "advertised.listeners": f"PLAINTEXT://{broker.address},PROXIED://127.0.0.1:{delay.proxy(port)}",
@@ -150,7 +148,7 @@ def test_records_survive_the_lost_disk_of_each_broker_in_turn(cluster):
 
 @BEFORE_RELEASE
 def test_records_survive_the_lost_disk_of_the_last_in_sync_replica(cluster, release):
-    """Without eligible leader replicas, the partition waits for the operator, who gets the command from EXPLAIN."""
+    """Without eligible leader replicas, the partition waits for the operator."""
     cluster.tool("topics", "--create", "--topic", "refunds")
     leader, second, third = partition_of(cluster, "refunds")["replicas"]
     records = Records(cluster)

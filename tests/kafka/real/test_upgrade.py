@@ -152,7 +152,7 @@ def test_an_upgrade_and_a_rollback_keep_levels_min_isr_and_records(kafka_tools, 
             assert levels_and_defaults(cluster) == before
 
         assert (results.refused, results.fatal) == ({}, [])
-        read = [value for _, _, value in load.read_all(cluster.bootstrap, "orders", **login("ann"))]
+        read = [value for _, _, value in load.read_all(cluster.bootstrap, "orders", **login("admin"))]
         assert sorted(read) == sorted(results.acknowledged)
         print("records:", len(read))
 
