@@ -16,6 +16,7 @@ OWN_ACL = security.CreateAclsRequest((security.AclCreation(2, "t", 3, "User:eve"
 ALL_ACLS = security.DeleteAclsFilter(1, None, 1, None, None, 1, 1)
 FORWARDED = [api for api in APIS.values() if api.is_forwardable]
 ALLOWED_BY_OWNERSHIP = (apis.RENEW_DELEGATION_TOKEN, apis.EXPIRE_DELEGATION_TOKEN)
+OF_ACLS = (apis.CREATE_ACLS, apis.DELETE_ACLS)
 DENIALS = {
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     ErrorCode.GROUP_AUTHORIZATION_FAILED,
@@ -56,7 +57,7 @@ async def test_a_user_without_an_acl_is_denied_once_the_cluster_has_one(server, 
     assert server.operations_since(offset) == []
 
 
-@pytest.mark.parametrize("api", [api for api in FORWARDED if api is not apis.CREATE_ACLS], ids=lambda api: api.name)
+@pytest.mark.parametrize("api", [api for api in FORWARDED if api not in OF_ACLS], ids=lambda api: api.name)
 async def test_a_cluster_without_acls_denies_nothing(server, api):
     client = await server.connect()
     response = await client.forward("eve", api, api.max_version, sample(api.request, api.max_version))
@@ -69,6 +70,12 @@ async def test_the_first_acl_does_not_come_through_a_broker(server):
     assert result.error_code == ErrorCode.SECURITY_DISABLED
     assert "super_users" in result.error_message
     assert not len(server.service.image.acls)
+
+
+async def test_a_cluster_without_acls_answers_a_deletion_as_kafka_without_an_authorizer_does(server):
+    client = await server.connect()
+    response = await client.forward("eve", apis.DELETE_ACLS, 3, security.DeleteAclsRequest((ALL_ACLS,)))
+    assert error_codes(response) == {ErrorCode.SECURITY_DISABLED}
 
 
 async def test_each_kind_of_denial_names_the_settings(server):

@@ -43,7 +43,7 @@ def run(connection):
 
 
 def _with_acls_enforced(text):
-    """Follow the advice of example-config: a node enforces ACLs only if it has a super user."""
+    """Follow the advice of example-config: a node enforces all ACLs only if it has a super user."""
     if re.search(r"(?m)^authorizer\.class\.name=.*\.StandardAuthorizer$", PROPERTIES.read_text()):
         return text.replace("super_users = []", 'super_users = ["User:nobody"]')
     return text

@@ -63,12 +63,13 @@ def helm(
 ) -> "subprocess.CompletedProcess[str]":
     """Run helm with nothing of the user's own settings, and with the cluster whose files are in `home`, if any.
 
-    `values` can also be the text of a file.
+    `values` can also be the text of a file. With `accepts_open_ports`, values without the two Secrets are accepted.
     """
     environment = ("env", "-i", f"PATH={os.environ['PATH']}", f"HOME={home}", f"KUBECONFIG={home}/kubeconfig")
     environment += ("GOGC=off",)  # Helm ends too soon to need its garbage collector.
     text = values if isinstance(values, str) else json.dumps(values)
-    if accepts_open_ports and not any("values-production" in str(word) for word in words):
+    has_other_values = "--reuse-values" in words or any("values-production" in str(word) for word in words)
+    if accepts_open_ports and not has_other_values:
         words += (*_accepting_open_ports(text),)
     return run(*environment, "helm", *words, chart, "--values", "-", text=text, status=status)
 
