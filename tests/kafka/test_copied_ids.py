@@ -227,6 +227,7 @@ async def test_the_log_explain_and_health_say_why_a_copy_waits_and_their_advice_
         lines = [log for log in logs if "gets no metadata" in log["event"]]
         assert [(line["broker"], line["code"]) for line in lines] == [(11, "DUPLICATE_BROKER")] * 3
         assert "unused node.id" in lines[0]["hint"]
+        assert lines[0]["address"]
         assert "two processes have the same node.id" in await said(nodes, "HEALTH")
         await Process(nodes, 12).join()
 
