@@ -238,6 +238,30 @@ def test_chosen_levels_do_not_follow_the_first_broker(choice):
     assert state_of(cluster.image)[0] == levels_of("3.9")
 
 
+@pytest.mark.parametrize(
+    ("choice", "release"), [({"release": parse_release("4.1")}, "4.1"), ({"is_formatted": True}, "3.9")]
+)
+def test_levels_that_are_chosen_after_the_first_start_do_not_cost_the_min_isr(choice, release):
+    cluster = Cluster(DEFAULTS)
+    cluster.settings = attrs.evolve(DEFAULTS, **choice)
+    cluster.lead()
+    start_broker(cluster, 11, "4.4")
+    assert state_of(cluster.image) == (levels_of(release), "2")
+
+
+def test_no_broker_keeps_its_own_min_isr_when_the_first_broker_brings_elr():
+    cluster = Cluster(DEFAULTS)
+    cluster.broker(12)
+    run(cluster, "CONFIG SET broker/12 min.insync.replicas=1")
+    start_broker(cluster, 11, "4.4")
+    assert cluster.image.config(BROKER_CONFIG, "12", "min.insync.replicas") is None
+
+
+def test_a_broker_before_kafka_3_9_is_not_advised_to_start_afresh():
+    with pytest.raises(RefusedError, match=r"upgrade the broker to Kafka 3.9 or later$"):
+        kafka_broker(Cluster(DEFAULTS), 11, {METADATA_VERSION: (1, 14)})
+
+
 def test_an_older_broker_is_told_why_the_cluster_has_its_level_and_joins_by_that_advice():
     cluster = Cluster(DEFAULTS)
     start_broker(cluster, 11, "4.4")

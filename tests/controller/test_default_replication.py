@@ -5,6 +5,7 @@ import pytest
 
 from tests.controller.cluster import DEFAULTS, Cluster
 from tests.controller.features import OURS, kafka_broker
+from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 
 
@@ -53,6 +54,23 @@ def test_a_cordoned_broker_does_not_keep_topics_from_being_created():
     cluster = with_kafka_brokers(3)
     cluster.do(c.HeartbeatBroker(13, cordoned=cluster.image.brokers.get(13).directories))
     assert replication(cluster) == 2
+
+
+def test_cordoned_brokers_never_leave_a_topic_with_one_replica():
+    cluster = with_kafka_brokers(3)
+    for broker_id in (12, 13):
+        cluster.do(c.HeartbeatBroker(broker_id, cordoned=cluster.image.brokers.get(broker_id).directories))
+    with pytest.raises(RefusedError, match="cordoned"):
+        replication(cluster)
+
+
+def test_a_topic_gets_three_replicas_during_a_controlled_shutdown():
+    cluster = with_kafka_brokers(3)
+    cluster.topic("led", (13, 11))
+    cluster.do(c.HeartbeatBroker(13, at=0, shutdown=True))
+    assert (cluster.image.brokers.get(13).shutting_down, cluster.image.brokers.get(13).fenced) == (True, False)
+    _, *partitions = cluster.records_of(c.CreateTopic("t", partitions=6))
+    assert {(len(one.replicas), frozenset(one.isr)) for one in partitions} == {(3, frozenset((11, 12)))}
 
 
 def test_made_up_brokers_do_not_count():

@@ -286,8 +286,11 @@ ENABLE_ELR = f"FEATURE SET {METADATA_VERSION}=27 {ELR_VERSION}=1"
 
 
 def with_kafka_brokers(setting, *lines):
-    cluster = Cluster(attrs.evolve(SETTINGS, controller_ids=frozenset(), min_insync_replicas=setting))
+    """A cluster without a stored min ISR, whose node has this setting by now."""
+    cluster = Cluster(attrs.evolve(SETTINGS, controller_ids=frozenset()))
     kafka_broker(cluster, 11, OURS)
+    cluster.settings = attrs.evolve(cluster.settings, min_insync_replicas=setting)
+    cluster.lead()
     for line in lines:
         run(cluster, line)
     return cluster

@@ -64,6 +64,23 @@ async def test_a_cluster_without_acls_denies_nothing(server, api):
     assert not error_codes(response) & DENIALS
 
 
+@pytest.mark.parametrize(
+    ("caller", "user", "is_denied"),
+    [("eve", "admin", True), ("admin", "admin", False), ("eve", "new", False), ("ANONYMOUS", "admin", False)],
+)
+@pytest.mark.parametrize("mechanism", [1, 2])
+async def test_without_acls_nobody_who_has_logged_in_takes_over_another_user(
+    server, caller, user, is_denied, mechanism
+):
+    await run(server, "SCRAM SET admin password=secret mechanism=SCRAM-SHA-256")
+    upsertion = security.ScramCredentialUpsertion(user, mechanism, 4096, b"salt", bytes(32 * mechanism))
+    request = security.AlterUserScramCredentialsRequest((), (upsertion,))
+    client = await server.connect()
+    [result] = (await client.forward(caller, apis.ALTER_USER_SCRAM_CREDENTIALS, 0, request)).results
+    assert result.error_code == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED if is_denied else 0)
+    assert not is_denied or "ignore_acls = true" in result.error_message
+
+
 async def test_the_first_acl_does_not_come_through_a_broker(server):
     client = await server.connect()
     [result] = (await client.forward("eve", apis.CREATE_ACLS, 3, OWN_ACL)).results

@@ -21,6 +21,7 @@ from yakt.metadata import recommended
 from yakt.net.certificates import name_problem, principal_of
 from yakt.net.credentials import check_files
 from yakt.ops.init.writing import write_files
+from yakt.server.settings import controller_settings
 from yakt.storage.properties import read_properties
 
 pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is needed")
@@ -297,11 +298,10 @@ def test_a_signal_waits_until_all_files_are_written(monkeypatch, tmp_path):
 def test_fewer_than_three_brokers_get_factors_that_work_and_a_warning(count, capsys):
     assert init(hosts="n1", brokers=",".join(["b1", "b2"][:count])) == 0
     warnings = flowing(capsys.readouterr().err)
-    assert f"replication factor {count} and min ISR 1" in warnings
+    assert ("topics get one replica" if count == 1 else "stop while either broker is down") in warnings
     assert "With one node" in warnings
-    controller = config_of(Path("cluster/n1/node.toml")).controller
-    assert (controller.default_replication, controller.min_insync_replicas) == (count, 1)
-    assert "min_insync_replicas" not in Path("cluster/n1/node.toml").read_text()  # It has its default.
+    settings = controller_settings(config_of(Path("cluster/n1/node.toml")))
+    assert (settings.default_replication, settings.first_min_isr) == (None if count == 1 else 2, 2)
     broker = properties("cluster/b1/server.properties")
     assert (
         broker["offsets.topic.replication.factor"] == broker["transaction.state.log.replication.factor"] == f"{count}"

@@ -33,7 +33,7 @@ def test_the_first_output_fits_a_terminal_with_all_its_warnings(options, tmp_pat
     # One command has the directory, whose length depends on the system.
     rows = "".join(capsys.readouterr()).replace(str(tmp_path), "/directory" * 8).splitlines()
     assert sum(1 + (len(row) - 1) // 80 if row else 1 for row in rows) <= 23  # The next prompt takes a row.
-    assert "Warning: With fewer than three brokers" in saved()
+    assert "Use three in production" in " ".join(saved().split())
 
 
 def test_a_pipe_gets_all_steps_and_the_wheel_comes_before_its_use(tmp_path, monkeypatch):

@@ -5,7 +5,6 @@ from functools import cache
 from importlib import resources
 from pathlib import Path
 
-from yakt.config.settings import ControllerConfig
 from yakt.metadata import recommended
 from yakt.metadata.recommended import Setting
 from yakt.net.address import Address
@@ -86,11 +85,7 @@ def _node_toml(layout: Layout, node: Server) -> str:
         Setting("super_users", SUPER_USERS, _WHY_SUPER_USERS),
         Setting("first_monitoring_user", f"CN={PROMETHEUS}", "Prometheus may describe the cluster, and nothing else."),
     ]
-    controller = [
-        setting
-        for setting in recommended.controller_settings(len(layout.first_brokers))
-        if setting.value != getattr(ControllerConfig(), setting.key)
-    ]
+    controller = recommended.controller_settings(len(layout.first_brokers))
     tables = [
         _cluster_table(layout),
         toml_table("[node]", [Setting("id", node.id), Setting("data", str(data))]),

@@ -12,7 +12,6 @@ import attrs
 
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
-from yakt.metadata.recommended import REPLICAS
 from yakt.ops.directory.broker_moves import hosts_by_id
 from yakt.ops.directory.layout import NODE_PORTS, Layout, Server, checked, parse_servers, refusal
 from yakt.ops.directory.manifest import IF_LOST, format_manifest, parse_manifest
@@ -76,7 +75,7 @@ def rebuild_manifest(directory: Path, disk: Files) -> str:
     if not nodes or not brokers or len({config.cluster.id for config in configs}) > 1:
         raise refusal(f"{directory} has neither {MANIFEST} nor the nodes and brokers of one cluster: {IF_LOST}")
     cluster = configs[0].cluster
-    first_brokers = brokers[: configs[0].controller.default_replication or REPLICAS]
+    first_brokers = brokers[: configs[0].controller.default_replication or 1]
     text = format_manifest(Layout(directory, cluster.id, cluster.release_version, nodes, brokers, first_brokers))
     parse_manifest(directory, text)
     return text

@@ -350,13 +350,10 @@ def warnings(layout: Layout) -> Iterator[str]:
     """The risks that follow from the user's choice of servers and release."""
     yield from quorum_warnings(layout)
 
-    replicas = recommended.replicas_for(len(layout.brokers))
-    if replicas < recommended.REPLICAS:
-        yield (
-            f"With fewer than three brokers, topics get the replication factor {replicas} and min ISR "
-            f"{recommended.min_isr_for(replicas)}, so one lost disk can lose acknowledged records. Use three in "
-            "production."
-        )
+    if len(layout.brokers) == 1:
+        yield "With one broker, topics get one replica, so a lost disk loses all records. Use three in production."
+    elif len(layout.brokers) < recommended.REPLICAS:
+        yield "With two brokers, writes with acks=all stop while either broker is down. Use three in production."
 
     release = layout.release
     if "transaction.version" not in release.levels:
