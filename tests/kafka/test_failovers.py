@@ -286,7 +286,7 @@ async def test_the_leader_is_killed_and_the_next_one_shuts_down(
     release: str, kafka_wire: Path, autojump_clock: trio.testing.MockClock
 ) -> None:
     """The killed node is restarted, and leads again after the second one was shut down."""
-    async with running_quorum(FIRST, NEXT, OTHER) as nodes:
+    async with running_quorum(FIRST, NEXT, OTHER, is_formatted=True) as nodes:
         player = TranscriptPlayer(nodes)
         await player.start_broker(kafka_wire / f"start-{release}-on-4.3.1.jsonl")
         await player.play(kafka_wire / f"failover-kill-{release}.jsonl", FIRST, by="kill")

@@ -61,7 +61,7 @@ class ListeningBroker:
     def __init__(self, stack, broker_id, cluster_id, host):
         self._stack, self.id, self._cluster_id = stack, broker_id, cluster_id
         self.ports = [Port(stack, host), Port(stack, host)]
-        self.heartbeats = self.fetches = self.epoch = None
+        self.heartbeats = self.fetches = self.epoch = self._first_epoch = None
 
     async def open(self, address):
         connection = await open_connection(address, CLIENT)
@@ -73,8 +73,18 @@ class ListeningBroker:
         await self.fetch()
 
     async def fetch(self):
-        request = replace(fetching(0, 0, 0), cluster_id=self._cluster_id, replica_state=FetchReplicaState(self.id))
-        await self.fetches.ask(apis.FETCH, request)
+        """Once the broker has a record, it asks for the next: only a second process with its id would ask for 0."""
+        if self._first_epoch is None:
+            leader_epoch = (await self._fetch(0, 0, 0)).current_leader.leader_epoch
+            if records := (await self._fetch(leader_epoch, 0, 0)).records:
+                self._first_epoch = int.from_bytes(records[12:16])  # the batch's partition leader epoch
+        else:
+            await self._fetch(0, 1, self._first_epoch)
+
+    async def _fetch(self, *position):
+        request = replace(fetching(*position), cluster_id=self._cluster_id, replica_state=FetchReplicaState(self.id))
+        response = await self.fetches.ask(apis.FETCH, replace(request, max_wait_ms=0))
+        return response.responses[0].partitions[0]
 
     async def register(self):
         listeners = [wire.BrokerRegistrationListener(f"L{one.number}", one.host, one.number) for one in self.ports]

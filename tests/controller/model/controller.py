@@ -75,7 +75,6 @@ class YaktController:
         self.settings = ControllerSettings(
             node_id=1,
             cluster_id=CLUSTER_ID,
-            is_formatted=True,
             min_insync_replicas=1,
             preferred_election_interval_s=world.setup.preferred_interval_s,
             demote_brokers_on=world.setup.enabled_signs,

@@ -27,7 +27,7 @@ from tests.kafka.lab.kafka_controller import AT_3_9, UntunedController
 from tests.kafka.lab.tools import running_tools
 from tests.kafka.lab.twins import FEATURES, NO_LIMIT, SESSION_MS
 from tests.support.kafka_defaults import configs_like_kafka
-from tests.support.releases import SOURCES, check_out, run_release
+from tests.support.releases import SOURCES, check_out, serve_file
 from yakt.client.trio_client import open_client
 from yakt.config.settings import Config
 from yakt.ids import Uuid
@@ -221,7 +221,7 @@ async def yakt_voters(
     settings = attrs.evolve(configs[0].controller, broker_session_timeout_ms=SESSION_MS)
     patient = [attrs.evolve(config, controller=settings, http=None) for config in configs]
     async with open_cluster(
-        patient, directory, lambda line: None, command=lambda path: run_release(sources, "serve", str(path))
+        patient, directory, lambda line: None, command=lambda path: serve_file(sources, path)
     ) as cluster:
         yield list(cluster.nodes.values())
 

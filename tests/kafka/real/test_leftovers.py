@@ -18,7 +18,7 @@ from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
 from tests.support.checking import check, printed_commands, repeating
 from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.polling import eventually
-from tests.support.releases import SOURCES, check_out, run_release
+from tests.support.releases import SOURCES, check_out, serve_file
 from yakt import cli
 from yakt.client.trio_client import open_client
 from yakt.lab.dev import processes
@@ -51,7 +51,7 @@ class Scene:
         self.sources = SOURCES
 
     def node_command(self, path):
-        return run_release(self.sources, "serve", str(path))
+        return serve_file(self.sources, path)
 
     def connect(self, cluster):
         self.nodes = list(cluster.nodes.values())
