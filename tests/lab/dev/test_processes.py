@@ -18,11 +18,13 @@ from yakt.client.trio_connection import TrioConnection
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
 from yakt.lab.dev import die_with_parent, tour
+from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.feed import Feed
 from yakt.lab.dev.processes import ProcessError, describe_end
 from yakt.lab.dev.releases import Release
+from yakt.storage.properties import read_properties
 from yakt.terminal import ENDING_SIGNALS
 
 pytestmark = pytest.mark.processes
@@ -331,3 +333,13 @@ async def test_a_broker_whose_properties_cannot_be_written_does_not_start(tmp_pa
         with pytest.raises(ProcessError, match=r"broker 11 cannot be started: .*: Is a directory"):
             cluster.start(broker_id)
         assert broker.state == "down"
+
+
+def test_a_brokers_file_names_its_directory_in_any_alphabet(tmp_path):
+    directory = tmp_path / "Łukasz\\new"
+    broker = BrokerProcess(
+        id=11, port=9092, voters=(), cluster_id="c", directory=directory, release=Release("4.3.1", tmp_path, "java"),
+        log_path=tmp_path / "log", report=print,
+    )  # fmt: skip
+    broker.prepare()
+    assert read_properties(broker.properties_path)["log.dirs"] == str(directory / "broker11")
