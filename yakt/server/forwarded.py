@@ -5,14 +5,18 @@ This runs inside the driver's turn, where an exception ends the node. So a comma
 fit into a frame, is refused individually.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
+from functools import partial
+from typing import cast
 
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant, NodeId, Offset
 from yakt.line import grammar
 from yakt.line.arguments import INT32_MAX
 from yakt.line.formatting import format_request
 from yakt.line.refusal_log import log_if_refused
+from yakt.line.replies import format_end, format_row
 from yakt.line.words import LINE_SIZE_MAX
 from yakt.logger import logger
 from yakt.metadata.answers import Answer, Result
@@ -28,6 +32,8 @@ from yakt.peer.messages import ForwardRequest, ForwardResponse, ForwardResult
 
 REPLIES_SIZE_MAX = RESPONSE_SIZE_MAX // 2
 """Bytes of data lines in one response. The rest of the frame is left for the last line of each reply."""
+PIECE_ROWS = 200
+"""Data lines that are formatted before other work gets its turn. A dry run can have one for each replica."""
 
 
 def request_of(group: WriteGroup, leader: NodeId, now: Instant) -> ForwardRequest:
@@ -96,7 +102,12 @@ def take_request(service: NodeService, request: ForwardRequest, reply: Callable[
             origin = Origin(address=request.address, principal=request.principal)
             for line, (result, _) in zip(parsed, outcomes, strict=True):
                 log_if_refused("peer", origin, line, result)
-        reply(_response(outcomes, epoch))
+        if sum(len(result.rows) for result in results if isinstance(result, Answer)) > PIECE_ROWS:
+            service.start_task(partial(_reply_in_pieces, _response(outcomes, epoch), reply))
+        else:
+            *_, response = _response(outcomes, epoch)
+            assert response is not None
+            reply(response)
 
     def on_decided(group: WriteGroup) -> None:
         respond(group.results, group.ends, group.epoch)
@@ -132,21 +143,37 @@ def _explain(service: NodeService, leader: NodeId, result: Result) -> Result:
     )
 
 
-def _response(decided: Sequence[tuple[Result, int]], epoch: Epoch | None) -> ForwardResponse:
-    """The frame for results, each with the end of its records. Data lines that do not fit are left out, as `cut=`
-    says."""
+async def _reply_in_pieces(pieces: Iterator[ForwardResponse | None], reply: Callable[[ForwardResponse], None]) -> None:
+    for response in pieces:
+        if response is None:
+            await budget.wait(budget.BULK, is_begun=True)
+        else:
+            reply(response)
+
+
+def _response(decided: Sequence[tuple[Result, int]], epoch: Epoch | None) -> Iterator[ForwardResponse | None]:
+    """Yield None before each piece of rows, and then the frame for the results, each with the end of its records."""
     results, room = [], REPLIES_SIZE_MAX
     for result, end in decided:
-        text = _format(result)
-        if len(text) > room and isinstance(result, Answer) and result.rows:
-            text = _format(Answer({**result.pairs, "cut": ["rows"]}))
+        try:
+            has_rows = isinstance(result, Answer) and result.rows
+            text = (yield from _format_rows(cast(Answer, result), room)) if has_rows else grammar.format_result(result)
+        except Exception as exc:
+            text = grammar.format_result(failed_to_answer(exc, result))
         room -= len(text)
         results.append(ForwardResult(text, Offset(end - 1), epoch) if end else ForwardResult(text))
-    return ForwardResponse(tuple(results))
+    yield ForwardResponse(tuple(results))
 
 
-def _format(result: Result) -> bytes:
-    try:
-        return grammar.format_result(result)
-    except Exception as exc:
-        return grammar.format_result(failed_to_answer(exc, result))
+def _format_rows(answer: Answer, room: int) -> Generator[None, None, bytes]:
+    """The reply, without its data lines if it would have more than `room` bytes. `cut=` then says so."""
+    last_line = format_end(answer).encode()
+    room -= len(last_line)
+    pieces = []
+    for start in range(0, len(answer.rows), PIECE_ROWS):
+        yield None
+        pieces.append("".join(map(format_row, answer.rows[start : start + PIECE_ROWS])).encode())
+        room -= len(pieces[-1])
+        if room < 0:
+            return grammar.format_result(Answer({**answer.pairs, "cut": ["rows"]}))
+    return b"".join([*pieces, last_line])

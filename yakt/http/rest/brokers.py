@@ -41,7 +41,7 @@ async def register(request: ApiRequest, fields: Fields) -> RouteReply:
         alive=True,
     )
     answer = await request.run(command)
-    dry_run = dry_run_reply(answer)
+    dry_run = await dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
     row = await _read_back(request, broker_id, answer)
@@ -82,7 +82,7 @@ async def change(request: ApiRequest, given: object, fields: Fields) -> RouteRep
     if second is not None:
         await request.require(command, second)
     answer = await request.run(command)
-    dry_run = dry_run_reply(answer)
+    dry_run = await dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
     if second is not None:
@@ -103,7 +103,7 @@ async def unregister(request: ApiRequest, given: object) -> RouteReply:
     broker_id = await find_broker(request, given)
     uuid = (await find_uuids(request, brokers=[broker_id])).broker_uuid(broker_id)
     answer = await request.run(UnregisterBroker(broker_id))
-    dry_run = dry_run_reply(answer)
+    dry_run = await dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
     return RouteReply({"internalUUID": uuid, "brokerId": broker_id, "offset": answer.pairs["offset"]})

@@ -35,7 +35,7 @@ async def create(request: ApiRequest, given: str | None, fields: Fields) -> Rout
         leader=None if leader is None else (await find_brokers(request, [leader], "leader"))[0],
     )
     answer = await request.run(command)
-    dry_run = dry_run_reply(answer)
+    dry_run = await dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
     return await _read_back(request, name, integer_of(answer.pairs, "partition"), answer, 201)
@@ -77,7 +77,7 @@ async def delete(request: ApiRequest, given: str | None, number: object) -> Rout
     name = await find_topic(request, topic)
     uuid = (await find_uuids(request, topics=[name])).topic_uuid(name)
     answer = await request.run(DeletePartition(name, partition))
-    dry_run = dry_run_reply(answer)
+    dry_run = await dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
     return RouteReply({"topicUUID": uuid, "partitionId": partition, "offset": answer.pairs["offset"]})
@@ -161,7 +161,7 @@ async def _reassign(
             if refusal.code != "CONFLICT" or not tries_left or has_own_offset:
                 raise
             continue
-        return dry_run_reply(done) or await _read_back(request, name, partition, done, 200)
+        return await dry_run_reply(done) or await _read_back(request, name, partition, done, 200)
     raise AssertionError
 
 

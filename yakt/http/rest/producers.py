@@ -19,7 +19,7 @@ async def register(request: ApiRequest, fields: Fields) -> RouteReply:
     given = fields.number("brokerEpoch")
     epoch = await _epoch_of(request, broker_id, given)
     answer = await request.run(RegisterProducer(broker_id, epoch, fields.number("producerId")))
-    dry_run = dry_run_reply(answer)
+    dry_run = await dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
     producer_id, offset = integer_of(answer.pairs, "producer"), integer_of(answer.pairs, "offset")
@@ -55,4 +55,4 @@ async def delete(request: ApiRequest, given: object) -> RouteReply:
     """Delete a producer. Its id is not assigned again, but a client may register it."""
     producer_id = read_number(given, "producerId")
     answer = await request.run(DeleteProducer(producer_id))
-    return dry_run_reply(answer) or RouteReply({"producerId": producer_id, "offset": answer.pairs["offset"]})
+    return await dry_run_reply(answer) or RouteReply({"producerId": producer_id, "offset": answer.pairs["offset"]})

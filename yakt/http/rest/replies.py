@@ -4,12 +4,16 @@ from collections.abc import Mapping, Sequence
 from urllib.parse import urlencode
 
 import attrs
+import msgspec
 
+from yakt import budget
 from yakt.http.api_request import ApiRequest
 from yakt.http.rest.lookup import uuids_in
 from yakt.http.rest.records import Envelope, envelopes, integer_of, with_top_level_ids
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.queries import FindTimes
+
+PIECE_ROWS = 200
 
 
 @attrs.frozen
@@ -51,11 +55,20 @@ def envelope_reply(found: Envelope, answer: Answer, status: int = 200) -> RouteR
     return RouteReply(with_top_level_ids(found), status, {"YAKt-Offset": str(answer.pairs.get("offset", ""))})
 
 
-def dry_run_reply(answer: Answer) -> RouteReply | None:
-    """For a request with `check=true`, the records that it would write; None for any other."""
+async def dry_run_reply(answer: Answer) -> RouteReply | None:
+    """For a request with `check=true`, the records that it would write; None for any other.
+
+    There can be one for each replica of a broker, so they are encoded in pieces.
+    """
     if answer.pairs.get("check") is not True:
         return None
-    return RouteReply({**answer.pairs, "records": [row.pairs for row in answer.rows]})
+    pieces = []
+    for start in range(0, len(answer.rows), PIECE_ROWS):
+        if start:
+            await budget.wait(budget.BULK, is_begun=True)
+        array = msgspec.json.encode([row.pairs for row in answer.rows[start : start + PIECE_ROWS]])
+        pieces.append(array[1:-1])
+    return RouteReply({**answer.pairs, "records": msgspec.Raw(b"[%b]" % b",".join(pieces))})
 
 
 async def read_envelopes(request: ApiRequest, rows: Sequence[Row]) -> list[Envelope]:
