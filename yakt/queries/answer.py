@@ -138,6 +138,8 @@ def _broker(image: MetadataImage, query: q.ShowBroker) -> Answer:
 
 
 def _features(image: MetadataImage, _query: q.ListFeatures) -> Answer:
+    if not len(image.features):  # The log has not reached the cluster's first records. Level 0 would mean "disabled".
+        return Answer({"count": 0, "offset": image.end_offset})
     levels = {**dict.fromkeys(SUPPORTED, 0), **{row.name: row.level for row in image.features.rows()}}
     levels[KRAFT_VERSION] = image.kraft_version
     rows = [Row("feature", describe.feature_level(*one)) for one in sorted(levels.items())]

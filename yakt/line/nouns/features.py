@@ -68,6 +68,7 @@ FEATURES = (
         rows=("feature",),
         reply=("count", "offset", "warning", "hint"),
         notes=(
+            "With `read=local`, a node that has not received the cluster's first records yet lists no features.",
             "If all brokers and nodes support higher levels, `hint` is the command that sets them. After "
             "that, brokers of earlier releases cannot join.",
             "If enabling eligible leader replicas could lower a broker's min.insync.replicas, the hint leaves that "
