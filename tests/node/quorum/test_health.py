@@ -12,12 +12,15 @@ from tests.kafka.harness import Quorum, running_quorum
 from tests.logs import capture_logs
 from tests.node.cluster import parse
 from tests.storage.fake_files import FakeFiles
+from yakt.console.dialect import Dialect
 from yakt.metadata.answers import Answer, Row
 from yakt.node.local_node import LocalNode
+from yakt.node.quorum.explain import Explainer
 from yakt.node.quorum.health import assess
 from yakt.node.quorum.leader_log import LeaderLog
 from yakt.queries.quorum_outlook import tolerance
 from yakt.raft.events import RoundTripMeasured
+from yakt.raft.statistics import Trouble
 
 
 def voter(node_id: int, silent_ms: int | None = 100, role: str | None = "follower", **more: object) -> Row:
@@ -222,3 +225,26 @@ async def test_health_waits_longer_on_a_long_link_but_answers_within_its_timeout
     began = trio.current_time()
     assert not (await ask(quorum, 2, "HEALTH")).pairs["ready"]
     assert trio.current_time() - began == pytest.approx(seconds, abs=0.2)
+
+
+@pytest.mark.parametrize("trouble", [Trouble.DISPLACED, Trouble.REFUSES])
+def test_the_advice_to_ask_a_troubled_voter_has_the_address_of_that_voter(trouble):
+    rows = [voter(1, 0, "leader"), voter(2, trouble=trouble.value), voter(3)]
+    reason, _ = assess(rows, 600, server_of="n{}:7201".format).problems
+    assert Dialect(options={"--server": "n1"}).commands_in(reason.text) == ["yakt health --server n2:7201"]
+
+
+@pytest.mark.parametrize(
+    ("line", "peer", "server"),
+    [
+        ("n2:7201", "n2:7101", "n2:7201"),
+        ("127.0.0.1:7202", "127.0.0.1:7102", "127.0.0.1:7202"),
+        ("127.0.0.1:7201", "n2:7101", None),
+        ("localhost:7201", None, None),
+        (None, "n2:7101", None),
+    ],
+)
+def test_advice_never_gives_the_loopback_address_of_another_machine(line, peer, server):
+    environment = SimpleNamespace(line_address=lambda _: line, peer_address=lambda _: peer)
+    explainer = Explainer(driver=SimpleNamespace(environment=environment), store=None, settings=None)
+    assert explainer.server_of(2) == server

@@ -127,7 +127,7 @@ async def test_no_node_says_that_voters_with_empty_disks_can_elect_a_leader(kraf
             for line in ("HEALTH", "EXPLAIN write"):
                 said = str(await ok(quorum, node, line))
                 assert "[2, 3] no longer have the data directories" in said or (
-                    node > 1 and "run HEALTH on a node that" in said
+                    node > 1 and "with the address of a node that kept its disk" in said
                 )
 
 

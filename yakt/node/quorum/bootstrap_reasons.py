@@ -5,11 +5,14 @@ from typing import assert_never
 
 from yakt.ids import NodeId
 from yakt.metadata.reasons import Reason, ReasonCode
+from yakt.node.quorum.node_advice import ServerOf, command_for
 from yakt.queries.explain import new_cluster_waits
 from yakt.raft.bootstrap import Cause, Obstacle
 
 
-def describe(obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], machine_record: str) -> Reason:
+def describe(
+    obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], machine_record: str, server_of: ServerOf
+) -> Reason:
     """Return the reason for HEALTH. `machine_record` is the path of this machine's record of the cluster."""
     names = " and ".join(map(name_of, obstacle.nodes))
     match obstacle.cause:
@@ -19,13 +22,15 @@ def describe(obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], m
             return Reason(
                 ReasonCode.LOG_MISSING,
                 f"this node has no log, and will not bootstrap an empty cluster, because {names} had a log of this "
-                "cluster before. Check that the data disks are mounted on all nodes, and run HEALTH on each node",
+                "cluster before. Check that the data disks are mounted on all nodes, and run "
+                f"{command_for('health', None)} with the address of each node",
             )
         case Cause.CLUSTER_EXISTS:
+            health = command_for("health", server_of(obstacle.nodes[0]))
             return Reason(
                 ReasonCode.NEW_CLUSTER_WAITS,
-                f"this node has no log, and waits to join the cluster that it has found on {names}: HEALTH on node "
-                f"{obstacle.nodes[0]} says why that cluster has no leader. If that cluster does have a leader, this "
+                f"this node has no log, and waits to join the cluster that it has found on {names}: {health} asks node "
+                f"{obstacle.nodes[0]} why that cluster has no leader. If that cluster does have a leader, this "
                 "node is stuck in the epoch of another bootstrap: stop this node, move its data directory away, and "
                 "start this node again. Only if you want to give up that cluster's metadata for an empty cluster, "
                 "which deletes the brokers' partitions, stop the nodes that have a log, move their data directories "
@@ -40,10 +45,11 @@ def describe(obstacle: Obstacle, me: NodeId, name_of: Callable[[NodeId], str], m
                 "address does not belong to this cluster, delete the address from `voters` in this node's file",
             )
         case Cause.RIVAL:
+            health = command_for("health", server_of(obstacle.nodes[0]))
             return Reason(
                 ReasonCode.NEW_CLUSTER_WAITS,
                 f"this node has no log, and waits to join {names}, which will bootstrap the cluster with other "
-                f"voters: HEALTH on node {obstacle.nodes[0]} says what that node waits for. If that node is down, "
+                f"voters: {health} asks node {obstacle.nodes[0]} what that node waits for. If that node is down, "
                 "either start that node, or restart this node so that it stops waiting for that node",
             )
         case Cause.STILL_ASKING:
