@@ -10,7 +10,7 @@ from pathlib import Path
 
 import attrs
 
-from yakt.ids import Epoch, OffsetAndEpoch
+from yakt.ids import Epoch, OffsetAndEpoch, Uuid
 from yakt.image.image import MetadataImage
 from yakt.image.partition_table import HAS_LOST_DIRECTORY
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
@@ -56,6 +56,8 @@ class Backup:
     """Warnings about the configs of deleted topics, which intact files can have too."""
     has_log: bool = False
     """False for a snapshot, and for a directory without log segments, such as one in which backups are kept."""
+    lineage_id: Uuid | None = None
+    """The lineage that the last leader's first record names; None if the log has no such record after its snapshot."""
 
     @property
     def is_directory(self) -> bool:
@@ -128,6 +130,7 @@ def _of_directory(path: Path, state: StateOfFiles) -> Backup:
         notes.append(f"{path}: the records from offset {state.end_offset} on cannot be read by this release of YAKt")
     is_part = is_cut_short or any(finding.harm == "incomplete" for finding in state.findings)
     end = OffsetAndEpoch(Epoch(image.epoch), state.end_offset)
+    leader_change = state.store.leader_change
     return Backup(
         path,
         end,
@@ -140,6 +143,7 @@ def _of_directory(path: Path, state: StateOfFiles) -> Backup:
         reached_offset=state.store.reached_offset,
         leftovers=(*dropped_warnings(image), *restore_warnings(image, state.snapshot_check)),
         has_log=bool(state.files.segments),
+        lineage_id=None if leader_change is None else leader_change.lineage_id,
     )
 
 
