@@ -96,8 +96,8 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: node {{ $labels.instance }} is down or cannot be scraped."
           description: >-
-            On its machine, `systemctl status yakt` shows whether it is running, and the last line of `journalctl -u yakt -n 50`
-            why it exited. `systemctl start yakt` starts it again. If it is running, check the address, TLS and login of this job.
+            On its machine, `systemctl status yakt` shows whether it is running, and `sudo journalctl -t yakt -n 50` shows
+            why it exited. `sudo systemctl start yakt` starts it again. If it is running, check the address, TLS and login of this job.
 
       - alert: YaktNodeCutOff
         expr: yakt_ready == 0 and on (job) max by (job) (yakt_ready) == 1
@@ -155,7 +155,8 @@ groups:
           summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
           description: >-
             A node stops when its disk is full. On its machine, `du -xsh /var/lib/yakt` shows what the node uses. Free the
-            space that others use, or make the file system larger; delete nothing in the data directory. If a broker
+            space that others use, or make the file system larger; in the data directory, delete only the files that
+            docs/operations.md#the-data-directory lists. If a broker
             shares the volume, see docs/full-disks.md.
 
       - alert: YaktSlowSyncs

@@ -44,7 +44,7 @@ NOT_COMPARED = "ends outside of the log"
 """The manual says to stop at these words of `yakt log --verify`, although they are no error."""
 STAND_INS = f"""
 yakt() {{ {shlex.join(yakt_command())} "$@"; }}
-sudo() {{ "$@"; }}
+sudo() {{ program=${{1#/opt/yakt/bin/}}; shift; "$program" "$@"; }}
 mount() {{ test -d "$2"; cp -a "$1"/. "$2"; }}
 """
 

@@ -25,7 +25,7 @@ from yakt.storage.replaced import KEPT
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 STAND_INS = f"""
 yakt() {{ {shlex.join(yakt_command())} "$@"; }}
-sudo() {{ "$@"; }}
+sudo() {{ program=${{1#/opt/yakt/bin/}}; shift; "$program" "$@"; }}
 """
 
 

@@ -50,7 +50,7 @@ def screen_of(child):
 
 
 def test_the_offset_that_a_terminal_shows_for_a_deletion_finds_the_topic_as_it_was(node):
-    [script] = manual.scripts("backups.md", "A topic was deleted by mistake")
+    _, script = manual.scripts("backups.md", "A topic was deleted by mistake")
     find, show, get_configs = script.strip().splitlines()
 
     [offset] = re.findall(r"offset (\d+): topic orders was deleted", screen_of(start(node, find)))

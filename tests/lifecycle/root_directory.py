@@ -11,6 +11,8 @@ NAMES = (ADMIN, "n1", "n2", "n3", "n4", "n5", *(f"b{number}" for number in range
 ADDRESSES = {name: address(number) for number, name in enumerate(NAMES, 1)}
 OPERATOR_ID = 1000
 
+_SECURE_PATH = "/usr/local/python:/sbin:/bin:/usr/sbin:/usr/bin"
+"""Red Hat's, which lacks /usr/local/bin. Its first directory is added here, and has only links to the hosts' Python."""
 _ETC = {
     "passwd": (
         "root:x:0:0::/root:/bin/bash\n"
@@ -22,7 +24,7 @@ _ETC = {
     "shadow": "root:*:1::::::\noperator:*:1::::::\n",
     "hosts": "127.0.0.1 localhost\n" + "".join(f"{ADDRESSES[name]} {name}\n" for name in NAMES),
     "nsswitch.conf": "passwd: files\ngroup: files\nshadow: files\nhosts: files\n",
-    "sudoers": "Defaults secure_path=/usr/local/bin:/usr/sbin:/usr/bin\nroot,operator ALL=(ALL) NOPASSWD: ALL\n",
+    "sudoers": f"Defaults secure_path={_SECURE_PATH}\nroot,operator ALL=(ALL) NOPASSWD: ALL\n",
     "pam.d/other": "".join(f"{kind} required pam_permit.so\n" for kind in ("auth", "account", "session")),
     "ssh/sshd_config": "HostKey /etc/ssh/host_key\nPasswordAuthentication no\nSubsystem sftp internal-sftp\n",
     "ssh/ssh_config": "KexAlgorithms curve25519-sha256\n",  # The default needs much more CPU time.
@@ -64,6 +66,7 @@ def create_root(root, keys):
 
     script = f"""
         chmod -R a+rX .; chmod 755 local/bin/python3
+        mkdir local/python; ln -s ../bin/python3 ../bin/python3.11 local/python
         mkdir -p opt usr var/lib var/log/journal etc/ssl etc/systemd/system/multi-user.target.wants home/operator/.ssh
         mkdir -m 1777 var/tmp
         mkdir root # Everybody may enter it, because the checkout and the jars can be mounted below it.

@@ -166,6 +166,12 @@ def recover_quorum(cluster):
     # The survivor stops last, so that no other log is more recent.
     for host in reversed(cluster.nodes):
         cluster.operator.type("sudo systemctl disable --now yakt", host)
+    survivor = "/var/lib/yakt/data/node1"
+    if cluster.has_brokers:
+        _copy_brokers_logs(cluster.operator)
+        printed = cluster.operator.follow_manual("backups.md", "3. Check that a recovery is the right way")
+        assert _most_recent(printed) == survivor
+        cluster.hosts["n1"].run("rm -r broker1?")
     assert START_SERVICE in cluster.operator.follow_manual("backups.md", "4. Recover the surviving node")
     cluster.operator.follow_manual("backups.md", "5. Start the other nodes with empty data directories")
     cluster.operator.follow_manual("backups.md", "6. Make the other nodes voters")
@@ -207,9 +213,15 @@ def restore(cluster):
 
 
 def _copy_most_recent_log(operator):
-    ends = {}
+    _copy_brokers_logs(operator)
+    return _most_recent(operator.follow_manual("backups.md", "2. Find the most recent log", 2))
+
+
+def _copy_brokers_logs(operator):
     for broker_id, host in enumerate(BROKERS, 11):
-        copy = f"broker{broker_id}"
-        printed = operator.follow_manual("backups.md", "2. Find the most recent log", b1=host, broker11=copy)
-        ends[copy] = [int(re.search(rf"\b{key}\W+(\d+)", printed)[1]) for key in ("epoch", "offset")]
-    return max(ends, key=ends.get)
+        operator.follow_manual("backups.md", "2. Find the most recent log", 0, b1=host, broker11=f"broker{broker_id}")
+
+
+def _most_recent(printed):
+    [path] = re.findall(r"(?m)^most recent: (.*)", printed)
+    return path

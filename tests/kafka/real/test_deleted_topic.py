@@ -32,7 +32,7 @@ def test_a_broker_that_is_stopped_in_time_keeps_the_records_and_the_history_has_
         def run(command):
             return cluster.call(yakt, *command.split()[1:], "--server", str(cluster.processes.node(1).line_address))
 
-        blame, show, configs = manual.scripts("backups.md", "A topic was deleted by mistake")[0].splitlines()
+        blame, show, configs = manual.scripts("backups.md", "A topic was deleted by mistake")[1].splitlines()
         offset = re.search(r"offset=(\d+)", run(blame))[1]
         assert "topic=orders partition=0 " in run(show.replace("1234", offset))
         assert "123456789" in run(configs.replace("1234", offset))
