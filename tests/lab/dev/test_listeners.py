@@ -76,6 +76,15 @@ def test_topics_are_ready_when_the_address_is_printed():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("flags", "topic"), [([], "orders"), (["--topic=orders"], "orders"), (["--topic=a:2"], "a")])
+def test_the_printed_examples_create_a_topic_only_if_none_was_asked_for(flags, topic):
+    with running("--simulated=1", *flags) as dev:
+        dev.type("", " -C -t ")
+        assert f"-P -t {topic}\n" in dev.printed
+        assert ("topic create" in dev.printed.partition("Kafka clients")[2]) == (not flags)
+
+
+@pytest.mark.slow
 def test_a_topic_that_the_controller_refuses_ends_the_run():
     command = yakt_command("dev", "--nodes=1", "--base-port=0", "--simulated=1", "--topic=a.b", "--topic=a_b")
     done = subprocess.run(

@@ -2,6 +2,7 @@
 
 import random
 from collections import Counter
+from collections.abc import Collection
 
 import attrs
 import trio
@@ -45,8 +46,8 @@ class SimulatedRun:
         if limit.cancelled_caught:
             raise ProcessError(f"the simulated brokers did not receive the new metadata within {START_S:g} s")
 
-    def describe_clients(self, listeners: ClientListeners) -> str:
-        """How clients connect to each listener of the first broker."""
+    def describe_clients(self, listeners: ClientListeners, topics: Collection[str]) -> str:
+        """How clients connect to each listener of the first broker. `topics` are those of `--topic`."""
         first = next(iter(self.brokers.brokers))
         lines, local = [], {}
         for listener, addresses in self.brokers.addresses.items():
@@ -63,7 +64,7 @@ class SimulatedRun:
         if not listeners.is_default:
             lines.append(listeners.describe(local))
         else:
-            lines.append(describe_login(at, listeners.certs) if listeners.is_secure else describe_clients(at))
+            lines.append(describe_login(at, listeners.certs) if listeners.is_secure else describe_clients(at, topics))
         return "\n".join(lines)
 
     def describe(self) -> str:
