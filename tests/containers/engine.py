@@ -22,6 +22,7 @@ from tests.support.releases import SOURCES
 from yakt.lab.dev.releases import TOOLS, cached_release
 
 CONDA = SOURCES / ".venv/programs"
+COMPOSE = Path(shutil.which("docker-compose") or CONDA / "bin/docker-compose")
 PACKAGES = {"podman": "podman", "crun": "crun", "iptables": "iptables", "mmdebstrap": "mmdebstrap", "kcat": "kcat"}
 _JAVA = "/opt/jvm/bin/java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '/opt/kafka/libs/*'"
 _RUN_KAFKA = f"""\
@@ -47,7 +48,11 @@ _DOCKER = """\
 shift
 exec {compose} "$@"
 """
-_HEALTH_CHECKS = "while sleep 2; do podman ps -q | xargs -rn1 podman healthcheck run; done"
+_HEALTH_CHECKS = """
+while sleep 2; do
+    podman ps -q --filter health=starting --filter health=unhealthy | xargs -rn1 podman healthcheck run
+done
+"""
 """Podman leaves the health checks to systemd, which does not run here."""
 
 
@@ -100,7 +105,7 @@ class Engine:
         home = self.home
         home.mkdir()
         _write(self._directory / "config.json", "{}")
-        _write(self._directory / "bin/docker", _DOCKER.format(compose=CONDA / "bin/docker-compose"))
+        _write(self._directory / "bin/docker", _DOCKER.format(compose=COMPOSE))
         _write(
             self._directory / "containers.conf",
             'containers = { cgroups = "disabled", default_ulimits = [], default_sysctls = [], '
@@ -150,9 +155,7 @@ def _write_kafka_context(context, base):
 def running_engine(directory: Path):
     """All containers end with the first process of the namespaces, which ends when its standard input is closed."""
     missing = [package for program, package in PACKAGES.items() if shutil.which(program) is None]
-    missing += [
-        f"conda-forge's {path.name}" for path in (CONDA / "bin/docker-compose", CONDA / "lib/jvm") if not path.exists()
-    ]
+    missing += [f"conda-forge's {path.name}" for path in (COMPOSE, CONDA / "lib/jvm") if not path.exists()]
     if missing or os.geteuid() != 0:
         pytest.skip(f"needs root, and what `.ci/run --before-release containers` installs; missing: {missing}")
 

@@ -2,88 +2,34 @@
 
 import re
 import shutil
-import sys
-from contextlib import contextmanager
 
 import pytest
 import yaml
 
-from tests.containers.engine import running_engine
-from tests.kafka.lab.releases import NEWEST
+from tests.containers.project import BROKERS, KAFKA_IMAGE, PRIVATE_FILES, used, write_checkout
+from tests.machines.host import run
 from tests.support import manual
 from tests.support.polling import eventually
-from tests.support.releases import SOURCES
+from tests.support.releases import RELEASES, SOURCES
 
 pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.before_release]
 
-KAFKA_IMAGE = f"apache/kafka:{NEWEST}"
 NODES = ("node1", "node2", "node3")
-BROKERS = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
-
-
-@pytest.fixture(scope="module")
-def engine(tmp_path_factory):
-    with running_engine(tmp_path_factory.mktemp("engine")) as engine:
-        yield engine
-
-
-class Project:
-    """A directory with a Compose file. The clients run outside the containers, and use the published ports."""
-
-    def __init__(self, engine, directory):
-        self.engine = engine
-        self.directory = directory
-        self.acknowledged = []
-
-    def compose(self, *words, **options):
-        return self.engine.run("docker", "compose", *words, cwd=self.directory, **options)
-
-    def override(self, settings):
-        (self.directory / "compose.override.yaml").write_text(yaml.safe_dump(settings))
-
-    def yakt(self, *words, **options):
-        return self.engine.run(sys.executable, "-m", "yakt", *words, "--timeout=60s", **options)
-
-    def write(self, topic):
-        values = [f"record {len(self.acknowledged) + number}" for number in range(100)]
-        options = ("-Xacks=all", "-Xenable.idempotence=true", "-Xmax.in.flight=1", "-Xmessage.timeout.ms=120000")
-        self.engine.run("kcat", "-b", BROKERS, "-Pq", "-t", topic, *options, input="\n".join(values))
-        self.acknowledged += values
-
-    def assert_all_records_remain(self, topic):
-        """A new leader shows its last records only after its followers have fetched them."""
-
-        def read():
-            printed = self.engine.run("timeout", "20", "kcat", "-b", BROKERS, "-Ceq", "-t", topic, check=False)
-            return sorted(re.findall(r"^record \d+$", printed, re.MULTILINE))
-
-        eventually(read, lambda values: values == sorted(self.acknowledged), within_s=60)
-
-    def wait_until_in_sync(self):
-        eventually(lambda: "OK count=0" in self.yakt("partition", "list", "--under-replicated", check=False))
-
-
-@contextmanager
-def used(engine, directory):
-    project = Project(engine, directory)
-    try:
-        yield project
-    finally:
-        print(project.compose("logs", "--tail=60", check=False))
-        project.compose("down", "--volumes", "--timeout=0")
+START, STOP_A_NODE, UPDATE = manual.scripts("kafka.md", "Docker Compose")
 
 
 @pytest.fixture
-def checkout(tmp_path):
-    """A copy that the tests may change. Podman would also take long to receive the whole checkout for a build."""
-    ignored = shutil.ignore_patterns(".*", "__pycache__", "tests", "data")
-    return shutil.copytree(SOURCES, tmp_path / "checkout", ignore=ignored)
-
-
-@pytest.fixture
-def project(engine, checkout):
+def private_project(engine, checkout):
+    """Only the owner and the group can read its files."""
     with used(engine, checkout / "tools/compose") as project:
         yield project
+
+
+@pytest.fixture
+def project(private_project):
+    """Its node.toml has the mode that the usual umask gives."""
+    (private_project.directory / "node.toml").chmod(0o644)
+    return private_project
 
 
 def test_records_can_be_written_as_soon_as_the_readmes_command_returns(engine, project, checkout):
@@ -106,9 +52,9 @@ def test_records_can_be_written_as_soon_as_the_readmes_command_returns(engine, p
     assert engine.run("ss", "-Hltn") == ""
 
 
-def test_the_manuals_section_works_and_no_everyday_event_loses_a_record(engine, project, checkout):
-    start, stop_a_node = manual.scripts("kafka.md", "Docker Compose")
-    assert "\nhello\n" in engine.type(start, cwd=checkout)
+def test_the_manuals_section_works_and_no_everyday_event_loses_a_record(engine, private_project, checkout):
+    project = private_project
+    assert "\nhello\n" in engine.type(START, cwd=checkout)
     client = ("podman", "run", "--rm", "--network=yakt_default", "yakt-node1")
     assert "OK count=3" in engine.run(*client, "topic", "show", "orders", "--bootstrap-server=broker13:19092")
     assert "OK count=3" in engine.run(*client, "topic", "show", "orders", "--server=node3:7201")
@@ -117,7 +63,7 @@ def test_the_manuals_section_works_and_no_everyday_event_loses_a_record(engine, 
         project.write("orders")
         project.assert_all_records_remain("orders")
 
-    stop, show, restart = stop_a_node.splitlines()
+    stop, show, restart = STOP_A_NODE.splitlines()
     engine.type(f"{stop}\n{show}", cwd=project.directory)
     assert_it_works()
     engine.type(restart, cwd=project.directory)
@@ -203,66 +149,6 @@ def test_brokers_get_metadata_again_after_the_nodes_have_exchanged_their_address
     pytest.fail("no broker was misled by an outdated address")
 
 
-COMBINED = """
-services:
-  kafka:
-    image: IMAGE
-    ports: ["127.0.0.1:9092:9092"]
-    environment:
-      CLUSTER_ID: c2hvcC1jbHVzdGVyLTAwMQ
-      KAFKA_NODE_ID: 1
-      KAFKA_PROCESS_ROLES: broker,controller
-      KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka:9093
-      KAFKA_CONTROLLER_LISTENER_NAMES: KRAFT
-      KAFKA_LISTENERS: PLAINTEXT://:19092,KRAFT://:9093,HOST://:9092
-      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:19092,HOST://127.0.0.1:9092
-      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: KRAFT:PLAINTEXT,PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT
-      KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
-      KAFKA_LOG_DIRS: /tmp/logs
-"""
-
-
-def replace_the_controller(theirs, checkout):
-    """The manual's steps 3 to 7, for the service `kafka`. Returns the nodes' file."""
-    steps = manual.section("kafka.md", "Replace the controllers in your own Compose file")
-    ours = yaml.safe_load((checkout / "tools/compose/compose.yaml").read_text())
-    for node in NODES:
-        theirs["services"][node] = ours["services"][node]
-        theirs["services"][node]["build"]["context"] = str(checkout)
-    theirs["volumes"] = {name: {} for name in (*NODES, "kafka")}
-
-    broker = theirs["services"]["kafka"]
-    variables = broker["environment"]
-    [replaced] = re.findall(r"replace (.*) by those of `x-broker`", steps)
-    [taken] = re.findall(r"Take (.*) from `x-broker-settings`", steps, re.DOTALL)
-    broker |= {key: ours["x-broker"][key] for key in re.findall(r"`(\w+)`", replaced)}
-    variables |= {name: ours["x-broker-settings"][name] for name in re.findall(r"`(\w+)`", taken)}
-    [variables["KAFKA_OPTS"]] = re.findall(r"Add `(\S+)` to `KAFKA_OPTS`", steps)
-    variables["KAFKA_LISTENERS"] = variables["KAFKA_LISTENERS"].replace("KRAFT://:9093,", "")
-    variables["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"] += ",CONTROLLER:PLAINTEXT"
-    variables["KAFKA_NODE_ID"] = 4
-    [variables["KAFKA_LOG_DIRS"]] = re.findall(r"`KAFKA_LOG_DIRS` to `(\S+)`", steps)
-    broker["volumes"] = [f"kafka:{variables['KAFKA_LOG_DIRS']}"]
-
-    settings = (checkout / "tools/compose/node.toml").read_text()
-    return re.sub(r"(default_replication|min_insync_replicas) = \d", r"\1 = 1", settings)
-
-
-def test_the_manuals_steps_put_yakt_in_place_of_a_combined_servers_controller(engine, checkout, tmp_path):
-    theirs = yaml.safe_load(COMBINED.replace("IMAGE", KAFKA_IMAGE))
-    directory = tmp_path / "shop"
-    directory.mkdir()
-    (directory / "node.toml").write_text(replace_the_controller(theirs, checkout))
-    (directory / "compose.yaml").write_text(yaml.safe_dump(theirs))
-    with used(engine, directory) as project:
-        project.compose("up", "--wait")
-        eventually(lambda: "fenced=false" in project.compose("exec", "node1", "yakt", "broker", "list"))
-        project.write("orders")
-        project.compose("down")
-        project.compose("up", "--wait")
-        project.assert_all_records_remain("orders")
-
-
 def test_another_container_uses_the_simulated_brokers_of_the_manuals_recipe(engine, checkout, tmp_path):
     [recipe] = manual.scripts("testing.md", "A service in a Compose file", "yaml")
     directory = tmp_path / "recipe"
@@ -275,3 +161,57 @@ def test_another_container_uses_the_simulated_brokers_of_the_manuals_recipe(engi
         engine.run(*client, "/opt/kafka/bin/kafka-console-producer.sh", *options, input="hello\n")
         consumer = ("/opt/kafka/bin/kafka-console-consumer.sh", *options, "--from-beginning", "--max-messages=1")
         assert "hello" in engine.run(*client, *consumer).splitlines()
+
+
+def test_a_build_gets_no_keys_and_no_data_of_the_checkout(engine, checkout, tmp_path):
+    first_line = re.search(r"^FROM \S+", (checkout / "tools/Containerfile").read_text(), re.MULTILINE)[0]
+    (checkout / "tools/Everything").write_text(f"{first_line}\nCOPY . /context\n")
+    service = {"build": {"context": str(checkout), "dockerfile": "tools/Everything"}}
+    (tmp_path / "compose.yaml").write_text(yaml.safe_dump({"name": "context", "services": {"all": service}}))
+    engine.run("docker", "compose", "build", cwd=tmp_path)
+
+    sent = engine.run("podman", "run", "--rm", "--network=none", "context-all", "find", "/context", "-printf", "%P\n")
+    assert "yakt/__init__.py" in sent.splitlines()
+    assert set(PRIVATE_FILES).isdisjoint(sent.splitlines())
+
+
+def test_the_probes_of_an_idle_cluster_take_at_most_4_percent_of_a_core(project):
+    project.compose("up", "--wait", *NODES)
+    check = yaml.safe_load((project.directory / "compose.yaml").read_text())["x-node"]["healthcheck"]
+    rounds = 20
+    script = f"TIMEFORMAT='cpu %U %S'; time for _ in $(seq {rounds}); do {' '.join(check['test'][1:])}; done"
+    printed = project.compose("exec", "node1", "bash", "-ec", script)
+
+    probe_s = sum(map(float, re.search(r"cpu (\S+) (\S+)", printed).groups())) / rounds
+    share = len(NODES) * probe_s / int(check["interval"].removesuffix("s"))
+    print(f"One probe takes {probe_s:.3f} s of CPU time, and all probes take {share:.1%} of a core.")
+    assert share <= 0.04
+
+
+def test_an_update_from_the_last_release_and_a_restart_keep_all_records(engine, private_project, checkout, tmp_path):
+    project = private_project
+    shutil.rmtree(checkout)
+    checkout.mkdir()
+    run("git", "archive", f"--output={tmp_path}/release.tar", RELEASES[-1], cwd=SOURCES)
+    run("tar", "-xf", tmp_path / "release.tar", cwd=checkout)
+    project.compose("up", "--wait", "--build")
+    project.yakt("topic", "create", "orders", "--partitions=3")
+    project.write("orders")
+
+    # Until the next release, both versions have the same number. So a module marks the new one.
+    shutil.rmtree(checkout)
+    write_checkout(checkout)
+    (checkout / "yakt/updated.py").touch()
+    engine.type(UPDATE, cwd=project.directory)
+    for node in NODES:
+        project.compose("exec", node, "python3", "-c", "import yakt.updated")
+    assert project.compose("logs").count("since clean shutdown file was found") == 3
+    project.assert_all_records_remain("orders")
+    project.write("orders")
+
+    restart = re.search(r"`(docker compose restart)`.*`(.*?)` after it", manual.section("kafka.md", "Docker Compose"))
+    engine.type("\n".join(restart.groups()), cwd=project.directory)
+    assert project.compose("logs").count("since clean shutdown file was found") == 6
+    project.assert_all_records_remain("orders")
+    project.write("orders")
+    project.assert_all_records_remain("orders")

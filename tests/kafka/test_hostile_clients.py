@@ -3,6 +3,7 @@
 TLS needs real sockets. Tests that move Trio's clock, or know how much of a request has come, are in `test_listener.py`.
 """
 
+import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import pytest
 from tests.kafka.harness import KafkaServer, running_server
 from tests.kafka.probes import PRINCIPAL, VERSIONS, is_alive, is_closed
 from tests.logs import capture_logs
+from tests.support import manual
 from yakt.kafka import apis, codec
 from yakt.kafka.listener import KafkaLimits
 from yakt.kafka.messages import configs, connections, topics
@@ -95,6 +97,13 @@ async def test_a_request_with_a_million_elements_is_not_decoded(server: KafkaSer
         assert await is_closed(client)
     assert [log["reason"] for log in logs] == [f"more than {api.elements_max} elements"]
     assert await is_alive(server)
+
+
+def test_the_manual_states_every_limit_on_elements() -> None:
+    differences = manual.section("kafka.md", "Differences from Kafka's controllers")
+    [sentence] = re.findall(r"(?s)The arrays of one request.*?larger request", differences)
+    stated = {int(number.replace(",", "")) for number in re.findall(r"\d+,\d+", sentence)}
+    assert stated == {api.elements_max for api in apis.APIS.values()}
 
 
 async def test_an_envelope_with_a_million_elements_is_not_decoded(server: KafkaServer) -> None:

@@ -1,6 +1,7 @@
 """The two files of tools/compose agree with each other and with the tested Kafka. tests/containers runs them."""
 
 import os
+import re
 import subprocess
 import sys
 import tomllib
@@ -9,18 +10,49 @@ import pytest
 import yaml
 
 from tests.kafka.lab.releases import NEWEST
+from tests.support.manual import scripts
 from tests.support.releases import SOURCES
 
 DIRECTORY = SOURCES / "tools/compose"
 COMPOSE = yaml.safe_load((DIRECTORY / "compose.yaml").read_text())
-CLUSTER = tomllib.loads((DIRECTORY / "node.toml").read_text())["cluster"]
+SETTINGS = tomllib.loads((DIRECTORY / "node.toml").read_text())
+CLUSTER = SETTINGS["cluster"]
 NODES = {name: service for name, service in COMPOSE["services"].items() if "build" in service}
 BROKERS = {name: service for name, service in COMPOSE["services"].items() if "image" in service}
 
 
-def test_both_files_name_the_newest_tested_kafka():
+def test_the_brokers_run_the_newest_tested_kafka():
     assert [broker["image"] for broker in BROKERS.values()] == [f"apache/kafka:{NEWEST}"] * 3
-    assert CLUSTER["release_version"] == NEWEST.rpartition(".")[0]
+
+
+def test_a_copy_of_the_nodes_file_fits_any_number_and_release_of_brokers():
+    assert "release_version" not in CLUSTER
+    assert SETTINGS["controller"].keys().isdisjoint({"default_replication", "min_insync_replicas"})
+
+
+def test_the_manuals_lines_for_other_files_agree_with_this_one():
+    node, broker, *_ = map(
+        yaml.safe_load, scripts("kafka.md", "Replace the controllers in your own Compose file", "yaml")
+    )
+    theirs = node["services"]["node1"]
+    for key in ("healthcheck", "ports", "volumes", "stop_grace_period"):
+        assert theirs[key] == NODES["node1"][key]
+
+    variables = broker["environment"]
+    assert variables.pop("KAFKA_CONTROLLER_QUORUM_VOTERS") == f"{theirs['environment']['YAKT_NODE_ID']}@node1:7401"
+    assert variables.items() <= COMPOSE["x-broker-settings"].items()
+
+
+def test_the_nodes_file_is_relabelled_for_selinux():
+    for node in NODES.values():
+        assert "./node.toml:/etc/yakt/node.toml:ro,z" in node["volumes"]
+
+
+def test_a_build_gets_only_what_the_image_copies():
+    copied = re.findall(r"^COPY (?!--from)(.*) \S+$", (SOURCES / "tools/Containerfile").read_text(), re.MULTILINE)
+    patterns = [line for line in (SOURCES / ".dockerignore").read_text().splitlines() if not line.startswith("#")]
+    assert patterns[0] == "*"
+    assert {pattern[1:] for pattern in patterns if pattern.startswith("!")} == set(" ".join(copied).split())
 
 
 def test_the_nodes_are_the_voters_of_both_files():

@@ -65,7 +65,7 @@ def test_the_node_takes_the_place_of_the_controller(translate: Translate) -> Non
 def test_every_number_and_switch_is_a_setting_and_is_in_the_manual(translate: Translate) -> None:
     lines = [*(f"{key}=5000\n" for key in NUMBERS), *(f"{key}=true\n" for key in SWITCHES)]
     translate(CONTROLLER + "".join(lines))
-    config, manual = written(), (Path(__file__).parents[3] / "docs/moving.md").read_text()
+    config, manual = written(), (Path(__file__).parents[3] / "docs/kafka.md").read_text()
     for key, (table, setting) in {**NUMBERS, **SWITCHES}.items():
         assert getattr(getattr(config, table), setting) == (5000 if key in NUMBERS else True)
         assert f"`{key}`" in manual
