@@ -194,17 +194,24 @@ def test_an_update_from_the_last_release_and_a_restart_keep_all_records(engine, 
     checkout.mkdir()
     run("git", "archive", f"--output={tmp_path}/release.tar", RELEASES[-1], cwd=SOURCES)
     run("tar", "-xf", tmp_path / "release.tar", cwd=checkout)
+    marker = "yakt/outdated.py"  # Until the next release, both versions have the same number.
+    (checkout / marker).touch()
+    project.compose("build", "node1")  # Podman would otherwise take each step for all three nodes at once.
     project.compose("up", "--wait", "--build")
+
+    def outdated_nodes():
+        return [
+            node for node in NODES if marker in project.compose("exec", node, "find", "/opt", "-name", "outdated.py")
+        ]
+
+    assert outdated_nodes() == list(NODES)
     project.yakt("topic", "create", "orders", "--partitions=3")
     project.write("orders")
 
-    # Until the next release, both versions have the same number. So a module marks the new one.
     shutil.rmtree(checkout)
     write_checkout(checkout)
-    (checkout / "yakt/updated.py").touch()
     engine.type(UPDATE, cwd=project.directory)
-    for node in NODES:
-        project.compose("exec", node, "python3", "-c", "import yakt.updated")
+    assert outdated_nodes() == []
     assert project.compose("logs").count("since clean shutdown file was found") == 3
     project.assert_all_records_remain("orders")
     project.write("orders")
