@@ -178,6 +178,18 @@ def test_nothing_is_safe_while_the_state_is_in_doubt(image: MetadataImage) -> No
     assert not any(row.pairs["safe"] for row in ask(image, WhatIfEach("rack"), doubts=["the log is damaged"]).rows)
 
 
+def test_a_broker_that_is_down_is_named_with_the_partitions_that_are_offline() -> None:
+    cluster = new_cluster()
+    cluster.topic("a", (11,))
+    cluster.topic("b", (11, 12), (12, 13))
+    assert "already_down" not in ask(cluster.image, WhatIfDown((11,))).pairs
+    cluster.records_of(c.FenceBroker(11))
+    for question in (WhatIfDown((11,)), WhatIfDown((11, 13)), WhatIfEach("broker")):
+        pairs = ask(cluster.image, question).pairs
+        assert (pairs["already_down"], pairs["already_offline"]) == ([11], 1)
+    assert not {"already_down", "already_offline"} & set(ask(cluster.image, WhatIfDown((13,))).pairs)
+
+
 def test_a_state_without_brokers_is_not_safe_for_each_of_them() -> None:
     with pytest.raises(RefusedError, match="no broker is registered"):
         ask(MetadataImage(), WhatIfEach("broker"))

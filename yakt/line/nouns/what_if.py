@@ -28,6 +28,8 @@ _NOTES = (
     "reasons= lists why the outage is unsafe apart from the partitions: quorum loss, or missing information.",
     "at_risk= counts the partitions whose min ISR is unknown; if there are any, the answer is unsafe until "
     "you give min-isr=.",
+    "already_down= lists the brokers that are fenced already, and already_offline= counts the partitions that have "
+    "a replica on one of the brokers and are offline already. safe= judges only the further harm.",
     "left_out= counts the affected partitions that the two except options exclude, and left_out_topics= their topics.",
     "With safe=false, `yakt whatif` exits with status 5. Without timeout=, the command may run for up to two minutes.",
 )
