@@ -41,18 +41,18 @@ def show(browser: Any, complaints: list[str]) -> "Iterator[Callable[..., Any]]":
     """Open the page of a node; whatever the browser complains of fails the test."""
     contexts = []
 
-    def open_page(node: Any, path: str = "/", **more: Any) -> Any:
+    def open_page(node: Any, path: str = "/", scheme: str = "http", **more: Any) -> Any:
         context = browser.new_context(**{"viewport": {"width": 1400, "height": 900}, **more})
         contexts.append(context)
         page = context.new_page()
         page.set_default_timeout(60_000)
-        api.expect.set_options(timeout=20_000)
+        api.expect.set_options(timeout=60_000)  # after a slow answer, the page rests 15 times as long
         page.on("pageerror", lambda error: complaints.append(str(error)))
         page.on(
             "console",
             lambda said: complaints.append(said.text) if "Content Security Policy" in said.text else None,
         )
-        page.goto(f"http://127.0.0.1:{node.port}{path}")
+        page.goto(f"{scheme}://127.0.0.1:{node.port}{path}")
         return page
 
     yield open_page

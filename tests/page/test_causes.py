@@ -46,7 +46,8 @@ def test_brokers_come_first_and_their_partitions_are_folded(node: Node, show: An
 def test_the_headline_leads_to_its_partition_and_its_cause(node: Node, show: Any) -> None:
     page = show(node)
     expect(page.locator("#verdict h1")).to_have_text("1 partition offline: orders:1")
-    expect(page.locator("#verdict .more")).to_have_text(re.compile(r"^Broker 13 is fenced\. Clients"))
+    causes = "Broker 13 is fenced. Broker 12 is lagging. Broker 14 is not registered. Clients"
+    expect(page.locator("#verdict .more")).to_have_text(re.compile(f"^{re.escape(causes)}"))
     page.locator("#verdict h1 a").click()
     expect(page.get_by_role("dialog", name="Partition orders:1")).to_be_visible()
 

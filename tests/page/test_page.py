@@ -319,7 +319,7 @@ def test_a_question_that_gets_no_answer_is_asked_again(cluster: Nodes, show: Any
 
     def lose(route: Any) -> None:
         """The first request that asks for what is searched."""
-        if "nosuch" in (route.request.post_data or "") and not lost:
+        if "match=" in (route.request.post_data or "") and not lost:
             lost.append(route)
             route.abort()
         else:

@@ -4,14 +4,16 @@ import { feedView } from "./changes.js";
 import { drawCharts, dropCharts } from "./charts.js";
 import { drawDialog, openHash } from "./dialog.js";
 import { patch } from "./dom.js";
-import { showWaiting } from "./feed.js";
-import { showLists, turn } from "./lists.js";
-import { start } from "./live.js";
+import { isFeedInterrupted, showWaiting } from "./feed.js";
+import { keepingFocus } from "./focus.js";
+import { doubtAbout, isOutdated, mark, refresh } from "./freshness.js";
+import { lists, turn } from "./lists.js";
+import { quorum, start } from "./live.js";
 import { followAddress } from "./moment.js";
 import { changed, onChange, state } from "./state.js";
 import { drawTimeline } from "./timeline.js";
 import { brokersView, movesView, pastView, problemsView, quorumView, servedView, topicsView, verdictView } from "./views.js";
-import { activeController } from "./words.js";
+import { activeController, doubtInWords, zoneNote } from "./words.js";
 
 const byId = (id) => document.getElementById(id);
 const body = (id) => byId(id).querySelector(".body");
@@ -26,31 +28,47 @@ function draw() {
   announce(title, state.status);
   const { status } = state;
   document.documentElement.classList.toggle("in-past", state.past !== null);
-  document.documentElement.classList.toggle("lost", state.isLost);
+  const doubt = drawDoubts();
   if (status) {
     byId("cluster").textContent = status.cluster;
     patch(byId("served"), servedView(state));
     document.documentElement.classList.toggle("read-only", status.read_only === true);
     document.documentElement.classList.toggle("from-files", status.role === "reader");
-    document.title = `${state.past === null ? "" : "In the past: "}${title} · YAKt ${status.cluster ?? ""}`;
+    const isOldGoodNews = level === "ok" && doubt !== null && !document.hidden; // a hidden page asks less often
+    document.title = `${state.past !== null ? "In the past: " : isOldGoodNews ? "Outdated: " : ""}${title} · YAKt ${status.cluster ?? ""}`;
   }
   patch(body("problems"), problemsView(state));
   byId("moves").hidden = !state.moves.length;
   patch(body("moves"), movesView(state));
   patch(body("quorum"), quorumView(state));
-  patch(body("topics"), topicsView(state, (next) => turn(state.topics, next)));
-  patch(body("brokers"), brokersView(state, (next) => turn(state.brokers, next)));
+  patch(body("topics"), topicsView(state, (next) => turn(state.topics.after, next)));
+  patch(body("brokers"), brokersView(state, (next) => turn(state.brokers.after, next)));
   const feed = state.past === null ? state.feed : state.pastFeed;
   if (feedDrawn !== feed) {
     feedDrawn = feed;
     byId("feed-title").textContent = state.past === null ? "Latest changes" : "Changes before this moment";
     patch(body("feed"), feedView(state));
   }
-  byId("past").hidden = state.pastWanted === null;
+  byId("past").hidden = state.pastWanted === null && state.past === null;
   patch(byId("past"), pastView(state));
   drawTimeline();
   if (state.past === null) drawCharts(state);
   drawDialog();
+}
+
+/** Mark each section that may be outdated, and say why. Returns the doubt about the page as a whole. */
+function drawDoubts() {
+  const doubt = doubtAbout(lists, quorum);
+  for (const id of ["verdict", "problems", "moves", "brokers", "topics"]) mark(byId(id), doubt);
+  // What the node sees of the quorum, and what its log holds, needs no confirmation.
+  const ownDoubt = doubt === "silent" || isOutdated(quorum) ? doubt : null;
+  for (const id of ["quorum", "time"]) mark(byId(id), ownDoubt);
+  const isFeedBehind = state.past === null && isFeedInterrupted();
+  mark(byId("feed"), doubt === "silent" || isFeedBehind ? "silent" : null);
+  byId("feed-note").textContent = isFeedBehind ? "Newer changes may be missing. Reconnecting…" : `${state.isFeedPaused && state.past === null ? "Paused. " : ""}${zoneNote}`;
+  byId("doubt").hidden = doubt === null;
+  patch(byId("doubt"), doubt && doubtInWords(state, doubt));
+  return doubt;
 }
 
 /** Tell a screen reader when the verdict or the leader changes, but not when a number does. */
@@ -71,7 +89,7 @@ for (const [id, list] of [["topics", state.topics], ["brokers", state.brokers]])
     timer = setTimeout(() => {
       list.search = event.target.value.trim().slice(0, 200);
       list.after = [];
-      showLists();
+      refresh();
     }, 150);
   });
 }
@@ -79,7 +97,7 @@ const filter = (id, list, key) =>
   byId(id).addEventListener("change", (event) => {
     list[key] = event.target.checked;
     list.after = [];
-    showLists();
+    refresh();
   });
 filter("topics-problems", state.topics, "problems");
 filter("brokers-fenced", state.brokers, "fenced");
@@ -114,7 +132,8 @@ byId("theme").addEventListener("click", () => {
 });
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", showTheme);
 
-onChange(draw);
+byId("at-time").title = zoneNote;
+onChange(() => keepingFocus(draw));
 showTheme();
 followAddress();
 openHash();

@@ -10,8 +10,8 @@ export function troubled({ problems: { leaderless, below, under } }) {
   return [...found.values()];
 }
 
-/** These partition rows, with `isBelow` set on those that are known to be under min ISR. */
-export function withMinIsr({ problems: { below } }, rows) {
+/** These partition rows of the dialog, with `isBelow` set on those that are under min ISR. */
+export function withMinIsr({ opened: { below } }, rows) {
   const names = new Set(below?.rows.map(nameOf));
   return rows.map((row) => ({ ...row, isBelow: names.has(nameOf(row)) }));
 }

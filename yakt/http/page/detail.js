@@ -5,10 +5,10 @@ import { changeList } from "./changes.js";
 import { h } from "./dom.js";
 import { lossView, restartView } from "./forecast.js";
 import { groupsOf } from "./groups.js";
-import { link, pagerOf, partitionTable, sign, tile, topicCondition } from "./parts.js";
+import { link, pageButton, pagerOf, partitionTable, sign, tile, topicCondition } from "./parts.js";
 import { unitNote } from "./units.js";
 import { pastView } from "./views.js";
-import { brokerState, brokerStatus, condition, lostPast, many, number } from "./words.js";
+import { brokerState, brokerStatus, condition, doubtInWords, lostPast, many, number, zoneNote } from "./words.js";
 
 /** What can be asked about each kind of thing. The first question is asked when the dialog opens. */
 export const QUESTIONS = {
@@ -22,25 +22,35 @@ export const QUESTIONS = {
 const BUTTONS = { explain: "Explain", history: "History", loss: "What if it goes down?" };
 const FACTS = { topic: topicFacts, broker: brokerFacts, partition: partitionFacts, rack: rackFacts };
 
-export function detailView(state, actions) {
+export function detailView(state, freshness, actions) {
   const { open, opened } = state;
   const { kind, name } = open;
   const title = { topic: `Topic ${name}`, broker: `Broker ${name}`, partition: `Partition ${name}`, rack: `Rack ${name}`, restart: `Rolling restart, ${name} by ${name}`, write: "Can metadata writes be committed?" }[kind];
-  const refusal = Object.values(opened).find((reply) => reply && !reply.ok);
+  const refusal = [opened.row, opened.partitions].find((reply) => reply && !reply.ok);
+  // An explanation tells ages, so a screen reader would read it again with each refresh.
+  const isAnnounced = open.asked === "loss" || (open.asked === "explain" && !(open.answer && open.isRefreshed));
   const button = (question) => h("button", { type: "button", key: question, "aria-pressed": String(open.asked === question), onclick: () => actions.choose(question) }, kind === "restart" ? "Check again" : BUTTONS[question]);
   return [
-    h("div", { class: "top", key: "top" }, h("h2", { id: "detail-title" }, title), h("button", { type: "button", onclick: actions.close, key: "close" }, "Close")),
-    state.pastWanted !== null && kind !== "write" && h("p", { class: "past-note", key: "past" }, pastView(state)),
+    h("div", { class: "top", key: "top" }, h("h2", { id: "detail-title" }, title), h("button", { type: "button", onclick: actions.close, key: "close" }, "Close"), freshnessView(state, freshness, actions)),
+    (state.pastWanted !== null || state.past !== null) && kind !== "write" && h("p", { class: "past-note", key: "past" }, pastView(state)),
     refusal && h("p", { class: "empty", key: "refusal" }, refusal.pairs.msg),
     FACTS[kind]?.(state),
     h("div", { class: "links", key: "asks" }, QUESTIONS[kind].map(button)),
-    h("div", { class: `explanation ${open.asked}`, key: "explanation", role: "status", "aria-live": open.asked === "history" ? "off" : "polite", "aria-busy": String(open.isLoading) }, answerView(state, actions)),
+    h("div", { class: `explanation ${open.asked}`, key: "explanation", role: "status", "aria-live": isAnnounced ? "polite" : "off", "aria-busy": String(!open.answer) }, answerView(state, actions)),
     ["topic", "broker"].includes(kind) && opened.partitions?.ok && partitionsView(state, opened.partitions, actions.turn),
   ];
 }
 
+/** This line is always there and stays in view, so that nothing moves when an answer becomes outdated. */
+function freshnessView(state, { doubt, restS }, { askNow }) {
+  const isLive = state.status && state.past === null && state.status.role !== "reader";
+  const text = doubt === "behind" && restS > 1 ? `Outdated: asking again in ${restS} s.` : doubt ? doubtInWords(state, doubt) : isLive && "Follows the cluster as it changes.";
+  return h("p", { class: `freshness${doubt ? " doubt" : ""}`, key: "freshness" }, text, restS > 1 && [" ", h("button", { type: "button", onclick: askNow }, "Ask now")]);
+}
+
 function answerView(state, actions) {
   const { kind, name, asked, answer } = state.open;
+  if (!answer && state.isLost) return h("p", { class: "wait" }, "Waiting for the node…");
   if (!answer) return h("p", { class: "wait" }, asked === "loss" ? "Checking all partitions…" : "Loading…");
   if (!answer.ok) return h("p", {}, answer.pairs.msg ?? answer.pairs.code);
   if (asked === "explain") return answer.rows.map((row) => h("p", { class: /^\s*(Type: |>)/.test(row.text) ? "type" : "" }, row.text));
@@ -55,11 +65,11 @@ function historyView({ open, past }, turn) {
   const lost = lostPast(answer.pairs.note);
   if (!groups.length) return h("p", {}, `The log has no changes for this ${open.kind}${askedAt === null ? "" : " before this moment"}.${lost}`);
   return [
-    h("p", { class: "note", key: "note" }, `Newest first. Select a time to see the state just after that change.${lost}`),
+    h("p", { class: "note", key: "note" }, `Newest first. Select a time to see the state just after that change. ${zoneNote}${lost}`),
     h("div", { class: "changes", key: "list" }, changeList(groups, { isCut, past, namesClients: true })),
     (isCut || hasNewer) && h("nav", { class: "pages", key: "pages", "aria-label": "Pages of the history" }, h("span", {}),
-      h("button", { type: "button", disabled: !hasNewer, onclick: () => turn(null) }, "Newer"),
-      h("button", { type: "button", disabled: !isCut, onclick: () => turn(answer.pairs.next) }, "Older")),
+      pageButton("Newer", hasNewer, () => turn(null)),
+      pageButton("Older", isCut, () => turn(answer.pairs.next))),
   ];
 }
 
@@ -76,7 +86,7 @@ function topicFacts(state) {
   const row = opened.row?.rows?.[0];
   if (!row) return [];
   const configs = opened.configs?.rows ?? [];
-  return [facts([["Status", topicCondition(state, row)], ["Partitions", number(row.partitions)], ["Replication factor", row.replication], ["Id", h("span", { class: "mono" }, row.id)], ["Configs", configs.length ? configs.map((one) => h("div", {}, h("span", { class: "mono" }, `${one.key} = ${one.value}`), unitNote(one.key, one.value))) : "no overrides"]])];
+  return [facts([["Status", topicCondition(state, row)], ["Partitions", number(row.partitions)], ["Replication factor", row.replication], ["Id", h("span", { class: "mono" }, row.id)], ["Configs", configs.length ? configs.map((one) => h("div", {}, h("span", { class: "mono" }, `${one.key} = ${one.value}`), unitNote(one.key, one.value))) : opened.configs?.ok ? "no overrides" : (opened.configs?.pairs.msg ?? "–")]])];
 }
 
 function brokerFacts({ opened }) {
@@ -87,8 +97,10 @@ function brokerFacts({ opened }) {
 }
 
 function partitionFacts(state) {
-  const [row] = withMinIsr(state, state.opened.partitions?.rows ?? []);
-  if (!row) return [];
+  const { open, opened } = state;
+  if (!opened.partitions?.ok) return [];
+  const [row] = withMinIsr(state, opened.partitions.rows);
+  if (row?.partition !== Number(open.name.split(":").at(-1))) return h("p", { class: "empty", key: "facts" }, "The topic has no such partition.");
   const { level, text } = condition(row);
   const ids = (list) => (list.length ? list.map((id, place) => [place ? ", " : "", link("broker", id, `broker ${id}`)]) : "none");
   return [facts([["Status", sign(level, text)], ["Topic", link("topic", row.topic)], ["Leader", row.leader === -1 ? "none" : link("broker", row.leader, `broker ${row.leader}`)], ["Replicas", ids(row.replicas)], ["In-sync replicas", ids(row.isr)], ...(row.elr ? [["Eligible leader replicas", ids(row.elr)]] : []), ["Leader epoch", number(row.leader_epoch)], ["Partition epoch", number(row.partition_epoch)]])];

@@ -3,46 +3,95 @@
 
 import { detailView, QUESTIONS } from "./detail.js";
 import { patch } from "./dom.js";
-import { askOne, PAGE, quoted } from "./lines.js";
-import { showLists, turn } from "./lists.js";
+import { focusNear, placeOf } from "./focus.js";
+import { doubtAbout, isOutdated, mark, refresh, refreshNow, repeatQuestion, secondsOfRest, source } from "./freshness.js";
+import { askPatiently, PAGE, quoted } from "./lines.js";
+import { lists, stepsBack, turn } from "./lists.js";
+import { quorum } from "./live.js";
 import { isTravelling } from "./moment.js";
-import { changed, state } from "./state.js";
+import { state } from "./state.js";
+import { silentVoters } from "./words.js";
 
 const HISTORY_ROWS = 200;
+const REST = 15; // times as long as an answer took, so that the dialog takes at most a sixteenth of the node's time
+const AGAIN_MS = 3000; // for answers that also change without a change in the log
 
 const dialog = document.getElementById("detail");
-let openedFrom = "";
-let request = null; // aborts the question that is under way
+let openedFrom = []; // the place of the link that opened the dialog
+let serial = 0;
+
+const answer = source({ question, version, load, rest: REST });
+
+/** The first question waits for what its answer depends on, or it would be outdated at once. */
+function question() {
+  const { open, health } = state;
+  const isEarly = !open?.answer && (!health || (isTravelling() && open?.kind !== "write"));
+  return open && !isEarly ? `${open.serial} ${lineOf(open)}` : null;
+}
+
+/** Asks again for an answer that can change unnoticed: an explanation tells ages and sessions, and a doubt of the node can end. */
+setInterval(() => {
+  const { open, past, status } = state;
+  const pairs = open?.answer?.pairs;
+  const hasDoubts = pairs?.reasons?.length > (pairs?.at_risk ? 1 : 0);
+  const isLive = past === null && status?.role !== "reader";
+  if (pairs && isLive && !document.hidden && (open.asked === "explain" || hasDoubts)) repeatQuestion(answer, { afterRest: true });
+}, AGAIN_MS);
+
+/** The moment that the question is about. A history stays as it is in the past, so that one can go back and forth in it. */
+function momentOf(open) {
+  if (open.kind === "write") return null;
+  return open.asked === "history" && state.past !== null && open.answer ? open.askedAt : state.past;
+}
+
+/** What the answer depends on. A forecast also depends on the voters, and on the signs of degraded brokers. */
+function version() {
+  const { open, lastChanges, recoveries, status, health } = state;
+  if (momentOf(open) !== null || (open.asked === "history" && state.past !== null)) return "";
+  if (open.asked === "history") return `${recoveries} ${lastChanges.any}`;
+  const voters = state.quorum?.rows.filter((row) => row._ === "voter");
+  const ids = (rows) => rows?.map((row) => row.id);
+  return JSON.stringify([recoveries, lastChanges.ofForecasts, status?.leader, status?.skipped, health?.ready, health?.codes, health?.tolerates, ids(voters), ids(silentVoters(state))]);
+}
+
+async function load(signal) {
+  const { open } = state;
+  const askedAt = momentOf(open);
+  const [reply] = await askPatiently([lineOf(open)], signal);
+  if (!stepsBack(reply, open.answerAfter)) Object.assign(open, { answer: reply, askedAt, isRefreshed: open.answer !== undefined });
+}
 
 export function drawDialog() {
-  const { open, past } = state;
+  const { open } = state;
   if (!open) return;
-  // A history stays as it is, so that one can go back and forth in it.
-  const isStale = open.askedAt === undefined || (open.askedAt !== past && open.asked !== "history");
-  if (isStale && !isTravelling()) choose(open.asked);
-  const actions = { close, choose, assume, turn: (next) => turn(open, next), turnAnswer };
-  patch(dialog.querySelector(".body"), detailView(state, actions));
+  const isAnswerOutdated = isOutdated(answer) && open.answer !== undefined;
+  const doubt = doubtAbout(lists, quorum) ?? (isAnswerOutdated ? "behind" : null);
+  const freshness = { doubt, restS: doubt !== "silent" && isAnswerOutdated ? secondsOfRest(answer) : 0 };
+  const actions = { close, choose, assume, askNow: refreshNow, turn: (next) => turn(open.after, next), turnAnswer: (next) => turn(open.answerAfter, next) };
+  patch(dialog.querySelector(".body"), detailView(state, freshness, actions));
+  mark(dialog, doubtAbout(lists, quorum));
+  mark(dialog.querySelector(".explanation"), doubt);
 }
 
 export function openHash() {
   const [, kind, name] = location.hash.match(/^#([a-z]+)(?:\/(.+))?$/) ?? [];
-  request?.abort();
   if (!Object.hasOwn(QUESTIONS, kind) || (kind !== "write" && !name)) {
     state.open = null;
-    if (dialog.open) dialog.close();
-    const link = [...document.querySelectorAll("main a")].find((one) => one.getAttribute("href") === openedFrom);
-    openedFrom = "";
-    link?.focus();
+    if (dialog.open) {
+      dialog.close();
+      focusNear([...openedFrom, document.getElementById("main")]);
+    }
+    refresh();
     return;
   }
-  if (!openedFrom) openedFrom = location.hash;
-  state.open = { kind, name: name === undefined ? undefined : decode(name), after: [], asked: QUESTIONS[kind][0], answerAfter: [] };
+  serial += 1;
+  state.open = { serial, kind, name: name === undefined ? undefined : decode(name), after: [], asked: QUESTIONS[kind][0], answerAfter: [] };
   state.opened = {};
+  refresh();
   drawDialog();
   if (!dialog.open) dialog.showModal();
   dialog.querySelector("button")?.focus();
   dialog.scrollTop = 0;
-  showLists();
 }
 
 function decode(text) {
@@ -53,37 +102,23 @@ function decode(text) {
   }
 }
 
-function choose(question) {
-  Object.assign(state.open, { asked: question, askedAt: state.past, answerAfter: [], answer: undefined });
-  void load();
+function choose(asked) {
+  const { open } = state;
+  if (asked === open.asked) repeatQuestion(answer, { afterRest: false });
+  else Object.assign(open, { asked, answerAfter: [], answer: undefined });
+  refresh();
 }
 
 /** Take another min.insync.replicas for topics that have none in the log. */
 function assume(minIsr) {
   state.minIsr = minIsr;
   state.open.answerAfter = [];
-  void load();
+  refresh();
 }
 
-function turnAnswer(next) {
-  const { open } = state;
-  open.answerAfter = next === null ? open.answerAfter.slice(0, -1) : [...open.answerAfter, next];
-  void load();
-}
-
-async function load() {
-  const { open } = state;
-  request?.abort();
-  const mine = (request = new AbortController());
-  open.isLoading = true;
-  changed();
-  const answer = await askOne(lineOf(open), mine.signal);
-  if (mine.signal.aborted) return;
-  Object.assign(open, { answer, isLoading: false });
-  changed();
-}
-
-function lineOf({ kind, name, asked, askedAt, answerAfter }) {
+function lineOf(open) {
+  const { kind, name, asked, answerAfter } = open;
+  const askedAt = momentOf(open);
   if (kind === "write") return "EXPLAIN write";
   const entity = quoted(kind === "partition" ? name : `${kind}/${name}`);
   const at = askedAt === null ? "" : ` at=${askedAt}`;
@@ -104,5 +139,9 @@ dialog.addEventListener("cancel", (event) => {
 });
 dialog.addEventListener("click", (event) => {
   if (event.target === dialog) close();
+});
+addEventListener("click", ({ target }) => {
+  const link = target.closest?.("a[href^='#']");
+  if (link && !dialog.open) openedFrom = placeOf(link);
 });
 addEventListener("hashchange", openHash);

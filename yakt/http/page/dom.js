@@ -34,17 +34,25 @@ export function patch(parent, wanted) {
       const text = visible(String(one));
       if (node.data !== text) node.data = text;
     } else {
-      if (one.key !== undefined) node = keyed.get(one.key) ?? null;
-      else if (at && at.nodeType === 1 && at.yaktKey === undefined && at.localName === one.tag) node = at;
+      if (one.key !== undefined) {
+        node = keyed.get(one.key) ?? null;
+        keyed.delete(one.key);
+      } else if (at && at.nodeType === 1 && at.yaktKey === undefined && at.localName === one.tag) node = at;
       if (node && node.localName !== one.tag) node = null;
       node ??= create(one, parent);
-      if (node !== at) parent.insertBefore(node, at);
+      // An element that is moved loses its focus and its scroll position, so those before it give way instead.
+      if (node.parentNode === parent) removeUpTo(at, node);
+      else parent.insertBefore(node, at);
       dress(node, one.attributes);
       patch(node, one.children);
     }
     at = node.nextSibling;
   }
-  while (at) {
+  removeUpTo(at, null);
+}
+
+function removeUpTo(first, end) {
+  for (let at = first; at && at !== end; ) {
     const next = at.nextSibling;
     at.remove();
     at = next;

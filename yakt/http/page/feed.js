@@ -1,7 +1,8 @@
 // The feed: the last changes in the log, then the node's stream of events. All changes of one operation make one group.
 
+import { source } from "./freshness.js";
 import { EVENTS_MAX, eventOf, foldThrottles, groupsOf, withEvent } from "./groups.js";
-import { askOne } from "./lines.js";
+import { askPatiently } from "./lines.js";
 import { changed, state } from "./state.js";
 
 const GROUPS_MAX = 150;
@@ -11,14 +12,17 @@ const KINDS = ["broker", "topic", "partition", "config", "feature", "producer", 
 
 let stream = null;
 let newest = null; // the offset of the last event
+let opening = null; // the end of the log when the page was opened
 let failures = 0;
+let isInterrupted = false;
 let timer = 0;
 let waiting = []; // events that came while the feed is paused or the page is hidden
 
 /** Open the stream, unless it is open. It continues after the last event, or begins with the last changes in the log. */
 export function openStream() {
   const { status } = state;
-  if (newest === null) void readEarlier(status.applied);
+  opening ??= status.applied;
+  newest ??= opening - 1;
   if (status.role === "reader" || (stream && stream.readyState !== EventSource.CLOSED)) return; // files do not change
   clearTimeout(timer);
   const opened = new EventSource(`${location.origin}/v1/watch?since=${newest + 1}`);
@@ -26,6 +30,7 @@ export function openStream() {
   for (const kind of KINDS) opened.addEventListener(kind, (message) => hear(JSON.parse(message.data)));
   opened.addEventListener("open", () => {
     failures = 0;
+    isInterrupted = false;
   });
   // The log no longer has the next change. The browser connects again by itself, and goes on from here.
   opened.addEventListener("lost", (message) => {
@@ -34,16 +39,22 @@ export function openStream() {
   });
   // A browser tries again by itself after a lost connection, but never after a response that is not a stream.
   opened.addEventListener("error", () => {
+    isInterrupted = true;
     if (opened.readyState === EventSource.CLOSED) reopen(opened);
   });
 }
 
-async function readEarlier(end) {
-  newest = end - 1;
-  const earlier = groupsOf(await askOne(`HISTORY cluster say=true limit=${PAST_EVENTS} at=${end} read=local timeout=60000`));
+source({ question: () => (opening === null ? null : "earlier changes"), version: () => "", load: readEarlier, rest: 3 });
+
+async function readEarlier(signal) {
+  const [reply] = await askPatiently([`HISTORY cluster say=true limit=${PAST_EVENTS} at=${opening} read=local timeout=60000`], signal);
+  const earlier = groupsOf(reply);
   state.feed = { ...earlier, groups: foldThrottles([...state.feed.groups, ...earlier.groups]).slice(0, GROUPS_MAX) };
   changed();
 }
+
+/** Whether changes may be missing from the feed, because the stream is interrupted. */
+export const isFeedInterrupted = () => isInterrupted;
 
 function reopen(closed) {
   closed.close();

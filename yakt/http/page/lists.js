@@ -1,18 +1,17 @@
 // Loads the lists on the page, as they are now or were at an offset in the past. Only what is shown is loaded.
 
 import { PAST_EVENTS } from "./feed.js";
+import { refresh, source } from "./freshness.js";
 import { groupsOf } from "./groups.js";
-import { ask, containing, PAGE, quoted } from "./lines.js";
-import { onTravel, settle } from "./moment.js";
-import { changed, state } from "./state.js";
+import { askPatiently, containing, PAGE, quoted } from "./lines.js";
+import { settle } from "./moment.js";
+import { state } from "./state.js";
 
 const PROBLEMS = 100; // of each kind, from which the page tells what each broker has caused
 const MOVES = 20;
 export const TILES = 1000;
 
-let shownOffset = -1; // the offset of the state that the lists show
-let isWanted = true; // the page has to show something else
-let isBusy = false;
+const PRESENT_PATIENCE_MS = 8000;
 
 /** For each list on the page: the line that requests it, and what to do with the reply. */
 function wanted(when) {
@@ -27,11 +26,11 @@ function wanted(when) {
     [`BROKER LIST counts=true limit=${TILES} ${when}`, (reply) => (state.tiles = reply.ok ? reply.rows : state.tiles)],
     [
       `BROKER LIST counts=true limit=${PAGE} ${brokers.fenced ? "fenced=true " : ""}${paging(brokers)}${when}`,
-      (reply) => fill(brokers, reply),
+      filling(brokers),
     ],
     [
       `TOPIC LIST counts=true limit=${PAGE} ${topics.problems ? "problems=true " : ""}${paging(topics)}${when}`,
-      (reply) => fill(topics, reply),
+      filling(topics),
     ],
   ];
   if (open) list.push(...wantedOf(open, when));
@@ -43,24 +42,34 @@ function wantedOf(open, when) {
   const keep = (part) => (reply) => {
     if (state.open === open) state.opened[part] = reply;
   };
+  const keepPage = (reply) => {
+    if (!stepsBack(reply, open.after)) keep("partitions")(reply);
+  };
+  // The same page of the partitions that are under min ISR. The list of all such partitions may end before these.
+  const below = (filter, from) => [`PARTITION LIST below-min-isr=true ${filter} limit=${PAGE} ${from}${when}`, keep("below")];
   const name = quoted(open.name);
   switch (open.kind) {
     case "topic":
       return [
         [`TOPIC LIST counts=true match=${quoted(open.name.replace(/[[*?]/g, "[$&]"))} ${when}`, keep("row")],
-        [`TOPIC SHOW ${name} limit=${PAGE} ${after}${when}`, keep("partitions")],
+        [`TOPIC SHOW ${name} limit=${PAGE} ${after}${when}`, keepPage],
+        below(`topic=${name}`, after && `after=${quoted(`${open.name}:${open.after.at(-1)}`)} `),
         [`CONFIG GET ${quoted(`topic/${open.name}`)} ${when}`, keep("configs")],
       ];
     case "broker":
       return [
         [`BROKER SHOW ${name} counts=true ${when}`, keep("row")],
-        [`PARTITION LIST broker=${name} limit=${PAGE} ${after}${when}`, keep("partitions")],
+        [`PARTITION LIST broker=${name} limit=${PAGE} ${after}${when}`, keepPage],
+        below(`broker=${name}`, after),
       ];
     case "partition": {
       const [, topic, partition] = open.name.match(/^(.*):(\d+)$/s) ?? [];
       if (topic === undefined) return [];
       const before = Number(partition) ? `after=${Number(partition) - 1} ` : "";
-      return [[`TOPIC SHOW ${quoted(topic)} limit=1 ${before}${when}`, keep("partitions")]];
+      return [
+        [`TOPIC SHOW ${quoted(topic)} limit=1 ${before}${when}`, keep("partitions")],
+        below(`topic=${quoted(topic)}`, before && `after=${quoted(`${topic}:${Number(partition) - 1}`)} `),
+      ];
     }
     default:
       return [];
@@ -70,77 +79,57 @@ function wantedOf(open, when) {
 const paging = ({ search, after }) =>
   (search ? `match=${containing(search)} ` : "") + (after.length ? `after=${quoted(after.at(-1))} ` : "");
 
-function fill(list, reply) {
-  if (!reply.ok) return;
-  list.rows = reply.rows;
-  list.next = reply.pairs.next ?? null;
+function filling(list) {
+  const filter = { search: list.search, isChecked: list.fenced ?? list.problems };
+  return (reply) => {
+    if (reply.ok && !stepsBack(reply, list.after)) Object.assign(list, { rows: reply.rows, next: reply.pairs.next ?? null, filter });
+  };
 }
 
-/** Load the lists again if something has changed, or if the page has to show something else. */
-export async function refreshLists() {
-  const isTravelling = state.pastWanted !== null && !state.pastError;
-  if (state.past !== null || isTravelling || state.isLost || !state.summary || isBusy) return;
-  if (!isWanted && state.summary.offset === shownOffset) return;
-  isWanted = false;
-  isBusy = true;
-  try {
-    const asked = wanted("read=local");
-    const replies = await ask(asked.map(([line]) => line), AbortSignal.timeout(8000));
-    if (state.past !== null) return;
-    asked.forEach(([, take], place) => take(replies[place]));
-    shownOffset = replies[0].pairs.offset ?? -1;
-    changed();
-  } catch (error) {
-    shownOffset = -1; // load them again, even if nothing changes meanwhile
-    throw error;
-  } finally {
-    isBusy = false;
-    if (isWanted) void refreshLists().catch(() => {});
-  }
+/** If a later page has lost all its rows, ask for the page before it instead. */
+export function stepsBack(reply, after) {
+  const isEmptied = reply.ok && !reply.rows.length && after.length > 0;
+  if (isEmptied) after.pop();
+  return isEmptied;
 }
-
-/** Load the lists at once, because the page has to show something else. */
-export function showLists() {
-  isWanted = true;
-  clearTimeout(timer);
-  if (state.pastWanted !== null) timer = setTimeout(() => void look(), 200); // the slider may still be moving
-  else void refreshLists().catch(() => {}); // the next call of `refreshLists` tries again
-}
-onTravel(showLists);
 
 /** Show the page of a list that begins after the key `next`, or the page before if it is null. */
-export function turn(list, next) {
-  list.after = next === null ? list.after.slice(0, -1) : [...list.after, next];
-  showLists();
+export function turn(after, next) {
+  if (next === null) after.pop();
+  else if (next !== after.at(-1)) after.push(next); // a second click may come before the page
+  refresh();
 }
 
-// --- the past
+/** The moment to load. If the one that was asked for cannot be shown, the page stays where it is. */
+const wantedMoment = () => (state.pastError ? state.past : state.pastWanted);
 
-let timer = 0;
-let isReading = false;
+const question = () => JSON.stringify([wantedMoment(), state.open?.serial, wanted("").map(([line]) => line)]);
 
-/** Load what the page shows of the past. Of all that is asked for during a request, only the last counts. */
-async function look() {
-  if (isReading || state.pastWanted === null) return;
-  const at = state.pastWanted;
-  const when = `at=${quoted(at)} read=local timeout=60000`;
-  const feed = at === state.past ? [] : [[`HISTORY cluster say=true limit=${PAST_EVENTS} ${when}`, (reply) => (state.pastFeed = groupsOf(reply))]];
-  const asked = [...feed, [`SUMMARY ${when}`, (reply) => (state.summary = reply.pairs)], ...wanted(when)];
-  isReading = true;
-  isWanted = false;
-  try {
-    const replies = await ask(asked.map(([line]) => line), AbortSignal.timeout(130_000));
-    if (state.pastWanted !== at) return;
-    const { ok, pairs } = replies[feed.length];
-    if (!ok) throw new Error(pairs.msg);
-    shownOffset = -1;
-    settle(pairs.offset);
-    asked.forEach(([, take], place) => take(replies[place]));
-  } catch (error) {
-    if (state.pastWanted === at) state.pastError = `That moment cannot be shown: ${error.message}.`;
-  } finally {
-    isReading = false;
-    if (isWanted) showLists();
-    changed();
+export const lists = source({
+  question,
+  version: () => (wantedMoment() === null ? `${state.recoveries} ${state.status?.applied}` : ""),
+  load,
+  everyMs: 900,
+  rest: 3,
+  graceMs: 4000,
+  isPatient: () => wantedMoment() !== null, // while the slider moves, only the last of its positions counts
+});
+
+/** The lists come in one request with the totals, so that a moment is shown either whole or not at all. */
+async function load(signal) {
+  const at = wantedMoment();
+  const asked = question();
+  const when = at === null ? "read=local" : `at=${quoted(at)} read=local timeout=60000`;
+  const feed = at === null || at === state.past ? [] : [[`HISTORY cluster say=true limit=${PAST_EVENTS} ${when}`, (reply) => (state.pastFeed = groupsOf(reply))]];
+  const parts = [...feed, ...wanted(when)];
+  const [summary, ...replies] = await askPatiently([`SUMMARY ${when}`, ...parts.map(([line]) => line)], signal, at === null ? PRESENT_PATIENCE_MS : undefined);
+  if (question() !== asked) throw new Error("the reader wants something else by now");
+  if (!summary.ok && (at === null || at === state.past || summary.pairs.code === "FORBIDDEN")) throw new Error(summary.pairs.msg);
+  if (!summary.ok) {
+    state.pastError = `That moment cannot be shown: ${summary.pairs.msg}.`;
+    return;
   }
+  if (at !== null || state.past !== null) state.summary = summary.pairs; // in the present, `live.js` has a newer one
+  if (at !== state.past) settle(at === null ? null : summary.pairs.offset);
+  parts.forEach(([, take], place) => take(replies[place]));
 }

@@ -35,9 +35,12 @@ export function pager(list, what, total, turn) {
   const first = list.after.length * PAGE;
   return h("nav", { class: "pages", key: "pages", "aria-label": `Pages of ${what}` },
     h("span", {}, list.rows.length ? `${number(first + 1)} to ${number(first + list.rows.length)}${total === null ? "" : ` of ${number(total)}`}` : ""),
-    h("button", { type: "button", disabled: !list.after.length, onclick: () => turn(null) }, "Previous"),
-    h("button", { type: "button", disabled: list.next === null, onclick: () => turn(list.next) }, "Next"));
+    pageButton("Previous", list.after.length > 0, () => turn(null)),
+    pageButton("Next", list.next !== null, () => turn(list.next)));
 }
+
+/** A button that is `disabled` would lose the focus on the last page. */
+export const pageButton = (text, isPossible, turn) => h("button", { type: "button", "aria-disabled": String(!isPossible), onclick: isPossible ? turn : null }, text);
 
 /** The pager of a reply. */
 export const pagerOf = ({ rows, pairs }, after, what, turn) => pager({ rows, after, next: pairs.next ?? null }, what, null, turn);

@@ -8,8 +8,12 @@ export const state = {
   isLost: false, // the node does not answer
   refusal: "", // why it does not answer this user
   answeredAt: null, // when it last did, in ms since 1970
+  recoveries: 0, // how often it has answered again, or has found an active controller again
+  lastChanges: { any: null, ofForecasts: null }, // offsets that move with each change, and with each that affects forecasts
   past: null, // while the past is shown: its offset
   pastWanted: null, // the offset or time that was asked for
+  pastMs: null, // the time that the reader chose for what is shown, which may be long after its last change
+  pastWantedMs: null, // the same for what was asked for
   pastError: "",
   latestMs: null, // the time of the newest record
   feed: { groups: [], isLoading: true }, // groups of events, newest first
@@ -19,8 +23,9 @@ export const state = {
   moves: [], // the first of the partitions that are being reassigned
   throttled: null, // the brokers that have a replication throttle; null if this user may not read their configs
   tiles: null, // every broker, for the tiles and as the causes of problems
-  brokers: { rows: null, search: "", after: [], next: null, fenced: false },
-  topics: { rows: null, search: "", after: [], next: null, problems: false },
+  // `filter` is the search and the checkbox that `rows` were loaded with.
+  brokers: { rows: null, filter: null, search: "", after: [], next: null, fenced: false },
+  topics: { rows: null, filter: null, search: "", after: [], next: null, problems: false },
   open: null, // what the dialog is about: {kind, name, after}, the question that is asked, and its answer
   opened: {}, // and the replies about it
   minIsr: null, // for forecasts about topics that have no min.insync.replicas in the log; null: the node's setting

@@ -5,7 +5,7 @@ import { ask } from "./lines.js";
 import { isTravelling, onTravel, travel } from "./moment.js";
 import { momentLink } from "./parts.js";
 import { changed, state } from "./state.js";
-import { clock, localTime, lostPast, many, moment, number, present } from "./words.js";
+import { clock, localTime, lostPast, many, moment, number, pastTime, present } from "./words.js";
 
 const PARTS = 120;
 const HEIGHT = 100;
@@ -19,6 +19,7 @@ let line = null; // the last reply to TIMELINE
 let loadedFor = ""; // the period and the end of the log that it was asked for
 let isBusy = false;
 let pointedAt = null; // the span under the pointer
+let pressedX = null; // of the pointer, while it is pressed on the slider
 let snapshots = []; // of a directory without a log
 
 const iso = (ms) => new Date(Math.max(0, Math.round(ms))).toISOString();
@@ -28,10 +29,10 @@ const hasLog = ({ status }) => status.applied > status.log_start;
 
 /** Load the bars if they are out of date. While the past is shown, they stand still. */
 export async function refreshTimeline() {
-  const { status, summary, past, latestMs } = state;
+  const { status, past, latestMs } = state;
   if (!status || state.isLost || isBusy) return;
   if (past === null) centreMs = null;
-  else if (widthMs !== null && (centreMs === null || Math.abs(summary.time - centreMs) > widthMs / 2)) centreMs = summary.time;
+  else if (widthMs !== null && (centreMs === null || Math.abs(pastTime(state) - centreMs) > widthMs / 2)) centreMs = pastTime(state);
   const wanted = `${widthMs} ${centreMs} ${status.log_start} ${status.applied}`;
   const isStill = state.pastWanted !== null && loadedFor.startsWith(`${widthMs} ${centreMs} ${status.log_start} `) && (widthMs !== null || past <= line?.pairs.offset);
   if (wanted === loadedFor || isStill) return;
@@ -59,8 +60,9 @@ const stops = () => (line?.ok && line.rows.length ? [{ offset: line.pairs.since,
 
 function stopOf(offset) {
   const all = stops();
-  if (all[slider.value]?.offset === offset) return Number(slider.value); // quiet spans all end at the same offset
-  const place = all.findIndex((stop) => stop.offset >= offset);
+  const isChosen = (stop) => stop?.offset === offset && stop.time === state.pastMs; // quiet spans all end at the same offset
+  if (isChosen(all[slider.value])) return Number(slider.value);
+  const place = all.findIndex((stop) => stop.offset > offset || (stop.offset === offset && stop.time >= (state.pastMs ?? 0)));
   return place < 0 ? all.length - 1 : place;
 }
 
@@ -74,9 +76,10 @@ export function drawTimeline() {
   slider.disabled = !all.length;
   if (pastWanted === null) slider.value = slider.max;
   else if (past === pastWanted) slider.value = stopOf(past);
-  slider.setAttribute("aria-valuetext", pastWanted === null ? present(state) : past === pastWanted ? `${moment(summary.time)}, offset ${past}` : "loading");
+  slider.setAttribute("aria-valuetext", pastWanted === null ? present(state) : past === pastWanted ? `${moment(pastTime(state))}, offset ${past}` : "loading");
   fill("at-number", past ?? status.applied);
-  fill("at-time", summary?.time ? localTime(summary.time) : "");
+  const shownMs = past === null ? summary?.time : pastTime(state);
+  fill("at-time", shownMs ? localTime(shownMs) : "");
   byId("now").textContent = status.role === "reader" ? "End of the log" : "Now";
   byId("now").disabled = pastWanted === null;
   byId("later").setAttribute("aria-disabled", String(pastWanted === null));
@@ -111,13 +114,13 @@ function caption(all) {
   const { summary, past, pastError } = state;
   const span = all[pointedAt + 1];
   if (pastError) return pastError;
-  if (isTravelling()) return "Reading the log…";
+  if (isTravelling()) return state.isLost ? "Waiting for the node…" : "Reading the log…";
   if (pointedAt !== null && span) return `${moment(all[pointedAt].time)} to ${clock(span.time)}: ${span.changes ? many(span.changes, "change") : "no changes"}${span.brokers ? `, ${number(span.brokers)} of them to brokers` : ""}.`;
   if (!hasLog(state))
     return snapshots.length > 1
       ? ["There is no log, only snapshots. Show the one at offset ", snapshots.map(({ offset }, place) => [place ? ", " : "", momentLink(offset, number(offset))]), "."]
       : "The log has no records, so there is no history to show.";
-  if (past !== null) return `Showing the past: the state before offset ${number(past)}, ${moment(summary.time)}.`;
+  if (past !== null) return `Showing the past: the state before offset ${number(past)}, ${moment(pastTime(state))}.${summary.time && pastTime(state) - summary.time >= 1000 ? ` Nothing had changed since ${moment(summary.time)}.` : ""}`;
   if (line && !line.ok) return `There is no timeline: ${line.pairs.msg}.`;
   // The advice would not fit.
   return `Each bar counts metadata changes; amber bars include broker changes. Select a moment to see the cluster as it was.${lostPast(line?.pairs.note?.split(". ")[0])}`;
@@ -125,16 +128,33 @@ function caption(all) {
 
 // --- picking a moment
 
-const goTo = (offset, options) => travel(offset >= state.status.applied ? null : offset, options);
+const goTo = (offset) => travel(offset >= state.status.applied ? null : offset);
 
-slider.addEventListener("input", () => {
+/** The bar at this distance from the window's left edge. The stop with the same number is before it. */
+function barAt(clientX) {
+  const box = byId("bars").getBoundingClientRect();
+  return Math.floor(((clientX - box.left) / box.width) * slider.max);
+}
+
+/** The slider by itself takes the nearest stop, which for the left half of a bar is the one before the bar's changes. */
+const stopAt = (clientX) => Math.max(0, Math.min(barAt(clientX) + 1, Number(slider.max)));
+
+function pick(place) {
+  const stop = stops()[place];
+  if (!stop) return;
+  slider.value = place;
   const isEnd = slider.value === slider.max && line.pairs.offset >= Number(loadedFor.split(" ")[3]);
   if (isEnd) travel(null, { isNewEntry: false });
-  else goTo(stops()[slider.value].offset, { isNewEntry: state.pastWanted === null });
-});
+  else travel(stop.offset, { isNewEntry: state.pastWanted === null, ms: stop.time });
+}
+
+slider.addEventListener("input", () => pick(pressedX === null ? Number(slider.value) : stopAt(pressedX)));
+slider.addEventListener("click", ({ detail, clientX }) => detail > 0 && pick(stopAt(clientX))); // the slider may not have moved
+slider.addEventListener("pointerdown", ({ clientX }) => (pressedX = clientX));
+for (const type of ["pointerup", "pointercancel", "keydown"]) addEventListener(type, () => (pressedX = null), true);
 slider.addEventListener("pointermove", (event) => {
-  const box = byId("bars").getBoundingClientRect();
-  pointedAt = event.pointerType === "mouse" && !event.buttons ? Math.floor(((event.clientX - box.left) / box.width) * slider.max) : null;
+  if (pressedX !== null) pressedX = event.clientX;
+  pointedAt = event.pointerType === "mouse" && !event.buttons ? barAt(event.clientX) : null;
   if (pointedAt < 0) pointedAt = null;
   changed();
 });
@@ -149,7 +169,7 @@ byId("at-number").addEventListener("change", ({ target }) => {
 });
 byId("at-time").addEventListener("change", ({ target }) => {
   const ms = new Date(target.value).getTime(); // the whole second that was typed is included
-  if (ms > 0) travel(ms > state.latestMs ? null : iso(ms + 1000), { isNewEntry: state.pastWanted === null });
+  if (ms > 0) travel(ms > state.latestMs ? null : iso(ms + 1000), { isNewEntry: state.pastWanted === null, ms });
 });
 byId("period").addEventListener("change", ({ target }) => {
   widthMs = Number(target.value) || null;

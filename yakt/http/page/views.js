@@ -5,15 +5,18 @@ import { h, icon } from "./dom.js";
 import { TILES } from "./lists.js";
 import { head, link, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
 import { leftoverAdvice, throttleSentence } from "./throttles.js";
-import { brokerState, brokerStatus, duration, fault, isSilent, many, moment, number, partitionCount, present, reasonsOf, replacement, sentence, silence, verdict } from "./words.js";
+import { verdict } from "./verdict.js";
+import { brokerState, brokerStatus, duration, fault, isSilent, many, moment, number, partitionCount, pastTime, present, reasonsOf, replacement, sentence, tolerance } from "./words.js";
 
 const BROKERS_MAX = 6; // described under Problems; the others are only named
 const HEADLINE_NAMES_MAX = 4;
+const HEADLINE_BROKERS_MAX = 8; // of one kind; more are only counted
 const LINKS_MAX = 30;
 const ROWS_MAX = 12;
 
 /** Who serves the page, and for a node that only reads, where its records come from. */
-export function servedView({ status, isLost }) {
+export function servedView({ status, isLost, refusal }) {
+  if (refusal) return "No permission";
   if (!status.read_only) return isLost ? "Connection lost" : `Live from node ${status.node}, ${status.role}`;
   const how = isLost ? "Connection lost. The source was " : status.role === "reader" ? "Reading the files in " : "Following Kafka at ";
   return [h("strong", { class: "badge" }, "Read-only"), how, h("span", { class: "mono name" }, status.source)];
@@ -21,19 +24,24 @@ export function servedView({ status, isLost }) {
 
 /** The notice that the page shows the past, with a link back to the present. */
 export function pastView(state) {
-  const { past, pastError, summary } = state;
-  const text = past !== null ? ["You are viewing the past: ", h("strong", {}, moment(summary.time))] : pastError ? "That moment cannot be shown." : "Loading that moment…";
-  return [icon("wait"), h("span", {}, text), momentLink(null, `Back to ${present(state)}`)];
+  const { past, pastWanted, pastError, isLost } = state;
+  const loading = isLost ? "That moment is shown when the node responds." : "Loading that moment…";
+  const text = past !== null ? ["You are viewing the past: ", h("strong", {}, moment(pastTime(state)))] : pastError ? "That moment cannot be shown." : loading;
+  const back = pastWanted === null && isLost ? "The present is shown when the node responds." : `Back to ${present(state)}`;
+  return [icon("wait"), h("span", {}, text), momentLink(null, back)];
 }
 
 export function verdictView(state) {
-  const { level, title, more, lines } = verdict(state);
+  const { level, title, more, lines, others } = verdict(state);
+  const brokers = ["ok", "wait"].includes(level) || (state.isLost && state.past === null) ? [] : troubledBrokers(state);
+  const also = others.filter((one) => !one.isOfBrokers).map((one) => [`${one.title}.`, one.detail].filter(Boolean).join(" "));
   const heading = lines?.map((line) => h("span", { class: "finding" }, line.text, line.rows.length > 0 && h("span", { class: "which" }, ": ", partitionLinks(line, HEADLINE_NAMES_MAX)), " ")) ?? title;
   return {
     level,
     title,
     nodes: [
-      h("div", {}, h("h1", {}, icon(level, level), h("span", {}, heading)), h("p", { class: "more" }, lines && firstCause(state), more)),
+      h("div", {}, h("h1", {}, icon(level, level), h("span", {}, heading)), h("p", { class: "more" }, brokers.length > 0 && h("strong", {}, brokers), more),
+        also.length > 0 && h("p", { class: "also" }, h("strong", {}, "Also: "), also.join(" "))),
       state.summary && h("dl", { class: "figures" }, figuresView(state)),
     ],
   };
@@ -68,9 +76,21 @@ function partitionLinks({ rows, count, isExact }, most) {
 
 const tense = ({ past, status }) => (past === null && status.role !== "reader" ? "is" : "was");
 
-function firstCause(state) {
-  const [first] = causes(state).brokers;
-  return first?.partitions.length > 0 && h("strong", {}, brokerIs(first, tense(state)), ". ");
+/** A sentence for each kind of fault that brokers have, worst first, with all those brokers or their number. */
+function troubledBrokers(state) {
+  const { summary } = state;
+  if (!summary) return [];
+  const byFault = new Map();
+  for (const row of causes(state).brokers) byFault.set(fault(row), [...(byFault.get(fault(row)) ?? []), row.id]);
+  if (summary.fenced > 0 && !byFault.has("fenced")) byFault.set("fenced", []);
+  const [is, are] = tense(state) === "is" ? ["is", "are"] : ["was", "were"];
+  return [...byFault].map(([word, ids]) => {
+    // The list of fenced brokers is limited, and may be older than their count.
+    const count = word === "fenced" ? summary.fenced : ids.length;
+    const links = ids.sort((a, b) => a - b).map((id, place) => [place === 0 ? "" : place === ids.length - 1 ? " and " : ", ", link("broker", id)]);
+    const which = count === ids.length && count <= HEADLINE_BROKERS_MAX ? [count === 1 ? "Broker " : "Brokers ", links] : many(count, "broker");
+    return count > 0 && [which, ` ${count === 1 ? is : are} ${word}. `];
+  });
 }
 
 // --- problems
@@ -83,16 +103,17 @@ export function problemsView(state) {
   const say = (key, level, first, second, third) => list.push(h("li", { key }, icon(level, level), h("div", {}, h("p", {}, first), second && h("p", {}, second), third)));
   const why = h("a", { href: "#write" }, "Explain");
   const { signs, reasons } = reasonsOf(state);
-  if (isNow && state.isLost) say("lost", "bad", `${status.read_only ? "YAKt" : `Node ${status.node}`} is not responding`, "This page shows the last known state.");
+  if (isNow && state.refusal) say("lost", "bad", "You do not have permission to view this cluster", "This page shows the last known state.");
+  else if (isNow && state.isLost) say("lost", "bad", `${status.read_only ? "YAKt" : `Node ${status.node}`} is not responding`, "This page shows the last known state.");
   else if (status.read_only) for (const reason of isNow ? (state.health?.reasons ?? []) : []) say(reason, "warn", sentence(reason));
   else if (isNow && status.leader === null) say("leader", "bad", ["There is no active controller. ", why], "This page shows this node's copy of the metadata, which may be out of date.");
   else if (isNow && state.health && !state.health.ready) say("health", "bad", ["Metadata writes cannot be committed. ", why], state.health.reasons.join("; "));
-  else if (isNow && reasons.length && !silence(state)) say("health", "warn", ["The quorum needs attention. ", why], reasons.join("; "));
+  else if (isNow && reasons.length) say("health", "warn", ["The quorum needs attention. ", why], reasons.join("; "));
   if (isNow && !state.isLost && state.health?.ready) for (const reason of signs) say(reason, "warn", sentence(reason));
   if (isNow && !state.isLost && quorum && quorum.pairs.leader !== null)
     for (const row of quorum.rows)
       if (isSilent(row))
-        say(`voter-${row.id}`, "warn", `Node ${row.id} is not fetching`, [row.last_fetch_ms === null ? "It has not fetched since the active controller was elected. " : `It last fetched ${duration(row.last_fetch_ms)} ago. `, silence(state).replace(/^[^.]*\. /, ""), !status.read_only && [" ", replacement(row, quorum.rows), h("code", {}, `QUORUM REPLACE id=${row.id}`)]]);
+        say(`voter-${row.id}`, "warn", `Node ${row.id} is not fetching`, [row.last_fetch_ms === null ? "It has not fetched since the active controller was elected. " : `It last fetched ${duration(row.last_fetch_ms)} ago. `, tolerance(state), !status.read_only && [" ", replacement(row, quorum.rows), h("code", {}, `QUORUM REPLACE id=${row.id}`)]]);
   const { brokers, others } = causes(state);
   for (const row of brokers.slice(0, BROKERS_MAX)) say(`broker-${row.id}`, row.harm ? "bad" : "warn", brokerIs(row, tense(state)), holdings(row), foldedPartitions(row));
   const rest = brokers.slice(BROKERS_MAX);
@@ -107,7 +128,7 @@ export function problemsView(state) {
     say("throttle", "warn", `A replication throttle ${tense(state)} set without a reassignment`, throttleSentence(state.throttled), isNow && leftoverAdvice(state.throttled, canWrite(state)));
   if (!list.length && !state.problems.fenced) return h("p", { class: "empty" }, "Loading…");
   if (!list.length && !others.length)
-    return h("p", { class: "empty" }, sign("ok", isNow ? "This node sees no problems." : "The metadata showed no problems."));
+    return h("p", { class: "empty" }, sign("ok", isNow && status.role !== "reader" ? "This node sees no problems." : "The log shows no problems of brokers or partitions."));
   return [h("ul", { class: "problem-list", key: "list" }, list), others.length > 0 && partitionTable(others.slice(0, ROWS_MAX), "others", "Partitions with problems that are not caused by a failed broker")];
 }
 
@@ -186,9 +207,13 @@ const canWrite = ({ status, past }) => past === null && !status?.read_only;
 export function topicsView(state, turn) {
   const { topics, summary } = state;
   if (!topics.rows) return h("p", { class: "empty" }, "Loading…");
-  if (!topics.rows.length && !topics.after.length) {
-    if (topics.search) return h("p", { class: "empty" }, `No topic name contains “${topics.search}”.`);
-    if (topics.problems) return h("p", { class: "empty" }, "No topic has a problem.");
+  if (!topics.rows.length) {
+    const { search, isChecked } = topics.filter;
+    const hasProblems = summary.leaderless + summary.under_replicated + summary.below_min_isr + summary.deleted_partitions > 0;
+    if (search && isChecked) return h("p", { class: "empty" }, `No topic with a problem has “${search}” in its name. Clear “With problems only” to search all topics.`);
+    if (search) return h("p", { class: "empty" }, `No topic name contains “${search}”.`);
+    if (isChecked) return h("p", { class: "empty" }, hasProblems ? "No topic that you may view has a problem." : "No topic has a problem.");
+    if (summary.topics > 0) return h("p", { class: "empty" }, "There are no topics that you may view.");
     return h("p", { class: "empty" }, "There are no topics.", canWrite(state) && [" To create one, send this to the line protocol port: ", h("code", {}, "TOPIC CREATE orders partitions=6")]);
   }
   return [
@@ -203,9 +228,11 @@ export function topicsView(state, turn) {
 export function brokersView(state, turn) {
   const { brokers, summary } = state;
   if (!brokers.rows) return h("p", { class: "empty" }, "Loading…");
-  if (!brokers.rows.length && !brokers.after.length) {
-    if (brokers.search) return h("p", { class: "empty" }, `No broker id, host or rack contains “${brokers.search}”.`);
-    if (brokers.fenced) return h("p", { class: "empty" }, "No broker is fenced.");
+  if (!brokers.rows.length) {
+    const { search, isChecked } = brokers.filter;
+    if (search && isChecked) return h("p", { class: "empty" }, `No fenced broker has “${search}” in its id, host or rack. Clear “Fenced only” to search all brokers.`);
+    if (search) return h("p", { class: "empty" }, `No broker id, host or rack contains “${search}”.`);
+    if (isChecked) return h("p", { class: "empty" }, "No broker is fenced.");
     return h("p", { class: "empty" }, "No broker has registered.", canWrite(state) && [" To register one by hand, send this to the line protocol port: ", h("code", {}, "BROKER REGISTER 11 host=b1 port=9092 session=600000"), " then ", h("code", {}, "BROKER HEARTBEAT 11")]);
   }
   return [

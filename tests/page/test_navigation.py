@@ -1,0 +1,120 @@
+"""Searches, pages of rows, the keyboard's focus and the choice of a moment."""
+
+import re
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.http.nodes import open_nodes
+from tests.page.views import BROKERS, ORDERS, run
+
+pytestmark = pytest.mark.processes
+
+expect = pytest.importorskip("playwright.sync_api").expect
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    """25 topics, which fill one page. The 130 partitions of `many`, and then tail:0, are under min ISR."""
+    with open_nodes(tmp_path_factory.mktemp("page-navigation"), count=1) as nodes:
+        run(
+            nodes[0],
+            *BROKERS,
+            "BROKER REGISTER 14 host=Upper port=9092 session=3600000 alive=true",
+            "BROKER REGISTER 15 host=b port=9092 session=3600000 alive=true",
+            *(f"TOPIC CREATE a{number} assignment=[[11]]" for number in range(22)),
+            f"TOPIC CREATE many assignment=[{','.join(['[11,14]'] * 130)}] config.min.insync.replicas=2",
+            "TOPIC CREATE tail assignment=[[11,14,15],[11,12,14]] config.min.insync.replicas=2",
+            ORDERS,
+            "BROKER FENCE 14",
+            "BROKER FENCE 15",
+        )
+        yield nodes[0]
+
+
+def test_a_partition_is_under_min_isr_however_many_others_are(node, show):
+    page = show(node, "/#topic/tail")
+    expect(page.locator("dialog tbody .state")).to_contain_text(["under min ISR", "under-replicated"])
+    for number, label in enumerate(["under min ISR", "under-replicated"]):
+        page.goto(f"{page.url.partition('#')[0]}#partition/tail:{number}")
+        expect(page.locator("dialog .facts")).to_contain_text(label)
+    for name in ("topic/many", "broker/14"):
+        page.goto(f"{page.url.partition('#')[0]}#{name}")
+        for first in range(0, 125, 25):
+            expect(page.locator("dialog tbody th").first).to_have_text(f"many:{first}")
+            page.locator("dialog").get_by_role("button", name="Next").click()
+        expect(page.locator("dialog tbody tr").first).to_contain_text(re.compile("many:125.*under min ISR"))
+
+
+def test_a_search_ignores_case_names_its_filter_and_an_emptied_page_gives_way(node, show):
+    page = show(node)
+    topics, brokers = page.locator("#topics"), page.locator("#brokers")
+    topics.get_by_role("searchbox").fill("ORD")
+    expect(topics.locator("tbody th")).to_have_text(["orders"])
+    assert node.lines("TOPIC LIST match=*ORD*")[-1]["count"] == 0
+    topics.get_by_label("With problems only").check()
+    expect(topics).to_contain_text("No topic with a problem has “ORD” in its name")
+    brokers.get_by_role("searchbox").fill("uPP")
+    expect(brokers.locator("tbody th")).to_have_text(["Broker 14"])
+    brokers.get_by_role("searchbox").fill("[b*")
+    brokers.get_by_label("Fenced only").check()
+    expect(brokers).to_contain_text("No fenced broker has “[b*”")
+
+    run(node, "TOPIC CREATE zebra assignment=[[11]]")
+    topics.get_by_label("With problems only").uncheck()
+    topics.get_by_role("searchbox").fill("")
+    expect(topics.locator("tbody th")).to_have_count(25)
+    topics.get_by_role("button", name="Next").press("Enter")
+    expect(topics.locator("tbody th")).to_have_text(["zebra"])
+    expect(topics.get_by_role("button", name="Next")).to_be_focused()
+    run(node, "TOPIC DELETE zebra")
+    expect(topics.locator("tbody th")).to_have_count(25)
+    expect(topics.locator(":focus")).to_have_count(1)
+
+
+def test_the_focus_stays_near_what_was_pressed(node, show):
+    page = show(node)
+    change = page.locator("#feed .feed-list > li").filter(has_text="topic orders was created")
+    change.get_by_role("link", name="topic orders").press("Enter")
+    expect(page.get_by_role("button", name="Close")).to_be_focused()
+    page.keyboard.press("Escape")
+    expect(change.get_by_role("link", name="topic orders")).to_be_focused()
+
+    change.locator("a.when").press("Enter")
+    expect(page.locator("#verdict h1")).to_have_text("No broker or partition had a problem")
+    expect(change.locator("a.when")).to_be_focused()
+    page.get_by_role("link", name="Back to now").press("Enter")
+    expect(page.locator("#past")).to_be_hidden()
+    expect(page.locator("#time :focus")).to_have_count(1)
+
+
+def test_the_chosen_time_is_shown_with_its_zone_and_a_bar_shows_the_state_after_its_changes(show, tmp_path):
+    with open_nodes(tmp_path, count=1) as nodes:
+        node = nodes[0]
+        run(node, *BROKERS, ORDERS)
+        created = node.lines("SUMMARY")[-1]
+        page = show(node, timezone_id="Asia/Tokyo")
+        expect(page.locator("#feed")).to_contain_text("Times are in Asia/Tokyo.")
+        run(node, "TOPIC CREATE late")
+
+        # A link keeps the chosen time, and shows it in the zone of whoever opens it.
+        chosen = datetime.fromtimestamp(created["time"] // 1000 + 60, UTC)
+        page.goto(f"{page.url}?at={created['offset']}&time={chosen:%Y-%m-%dT%H:%M:%SZ}")
+        expect(page.locator("#past")).to_contain_text(f"{(chosen.hour + 9) % 24:02}:{chosen:%M:%S} GMT+9")
+        expect(page.locator("#time-text")).to_contain_text("Nothing had changed since")
+
+        page.get_by_role("link", name="Back to now").click()
+        spans = [row for row in node.lines("TIMELINE parts=120") if row["_"] == "span"]
+        place = next(place for place, span in enumerate(spans) if span["offset"] >= created["offset"])
+        expect(page.locator("#past")).to_be_hidden()
+        bars = page.locator("#bars").bounding_box()
+        page.mouse.click(bars["x"] + bars["width"] * (place + 0.2) / 120, bars["y"] + 30)
+        expect(page.locator("#topics tbody th")).to_have_text(["orders"])
+        expect(page.get_by_role("slider")).to_have_value(str(place + 1))
+
+        # Nothing changes in the next spans, but each has its own time.
+        for step in (1, 2):
+            page.keyboard.press("ArrowRight")
+            expect(page.get_by_role("slider")).to_have_value(str(place + 1 + step))
+        shown = datetime.fromtimestamp(spans[place + 2]["time"] / 1000, UTC)
+        expect(page).to_have_url(re.compile(f"time={shown:%Y-%m-%dT%H:%M:%S}"))

@@ -1,0 +1,53 @@
+"""What the tests of the page share: a small cluster, ways to open it, and what counts as green."""
+
+import contextlib
+import subprocess
+import sys
+from types import SimpleNamespace
+
+FIND_GREEN = """() => [...document.querySelectorAll('body *')].filter((element) => {
+  const style = getComputedStyle(element);
+  const colours = [style.color, style.backgroundColor, style.borderLeftColor];
+  const isGreen = colours.includes('rgb(23, 105, 74)') || colours.includes('rgb(229, 243, 236)');
+  return isGreen && element.getClientRects().length > 0 && !element.closest('.charts');
+})"""
+"""The elements that have the green of the light theme. In the charts, that colour only tells the series apart."""
+GREEN = "rgb(23, 105, 74)"
+BROKERS = tuple(f"BROKER REGISTER {one} host=b port=9092 session=3600000 alive=true" for one in (11, 12, 13))
+ORDERS = "TOPIC CREATE orders assignment=[[11,12,13],[12,13,11]]"
+
+
+def run(node, *lines):
+    for line in lines:
+        assert node.lines(line)[-1]["_"] == "ok", line
+
+
+def wait_until_nothing_is_green(page):
+    # The page's policy forbids the evaluation of text, which `wait_for_function` would need in each round.
+    page.evaluate(
+        f"""async () => {{
+          const deadline = performance.now() + 20000;
+          for (let green; (green = ({FIND_GREEN})()).length; ) {{
+            if (performance.now() > deadline) throw new Error(`still green: ${{green[0].outerHTML}}`);
+            await new Promise(requestAnimationFrame);
+          }}
+        }}"""
+    )
+
+
+def ask_about_loss(page):
+    """Ask in the dialog of a broker what would happen if it went down, and return the answer's headline."""
+    page.get_by_role("button", name="What if it goes down?").click()
+    return page.locator("dialog .headline")
+
+
+@contextlib.contextmanager
+def serving(*words, port=0):
+    """Run `yakt open` or `yakt follow`, and yield its `port` and its `process`."""
+    command = [sys.executable, "-m", "yakt", *words, "--http", f"127.0.0.1:{port}"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            line = next(line for line in process.stdout if "serving: " in line)
+            yield SimpleNamespace(port=int(line.rpartition(":")[2]), process=process)
+        finally:
+            process.terminate()
