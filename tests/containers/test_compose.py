@@ -188,6 +188,11 @@ def test_the_probes_of_an_idle_cluster_take_at_most_4_percent_of_a_core(project)
     assert share <= 0.04
 
 
+def fill_the_build_cache(project):
+    """Podman would take each step for all three nodes at once. The project's own images stay as they are."""
+    project.compose("--project-name=cache", "build", "node1")
+
+
 def test_an_update_from_the_last_release_and_a_restart_keep_all_records(engine, private_project, checkout, tmp_path):
     project = private_project
     shutil.rmtree(checkout)
@@ -196,7 +201,7 @@ def test_an_update_from_the_last_release_and_a_restart_keep_all_records(engine, 
     run("tar", "-xf", tmp_path / "release.tar", cwd=checkout)
     marker = "yakt/outdated.py"  # Until the next release, both versions have the same number.
     (checkout / marker).touch()
-    project.compose("build", "node1")  # Podman would otherwise take each step for all three nodes at once.
+    fill_the_build_cache(project)
     project.compose("up", "--wait", "--build")
 
     def outdated_nodes():
@@ -210,6 +215,7 @@ def test_an_update_from_the_last_release_and_a_restart_keep_all_records(engine, 
 
     shutil.rmtree(checkout)
     write_checkout(checkout)
+    fill_the_build_cache(project)
     engine.type(UPDATE, cwd=project.directory)
     assert outdated_nodes() == []
     assert project.compose("logs").count("since clean shutdown file was found") == 3
