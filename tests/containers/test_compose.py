@@ -193,7 +193,26 @@ def fill_the_build_cache(project):
     project.compose("--project-name=cache", "build", "node1")
 
 
-def test_an_update_from_the_last_release_and_a_restart_keep_all_records(engine, private_project, checkout, tmp_path):
+def test_the_advised_restart_is_clean_and_composes_own_keeps_all_records(engine, project):
+    section = manual.section("kafka.md", "Docker Compose")
+    advised = re.search(r"To restart the cluster, run `(.*?)`, and then `(.*?)`", section).groups()
+    fill_the_build_cache(project)
+    project.compose("up", "--wait")
+    project.yakt("topic", "create", "orders", "--partitions=3")
+    project.write("orders")
+
+    engine.type("\n".join(advised), cwd=project.directory)
+    assert project.compose("logs").count("since clean shutdown file was found") == 3
+    assert "unclean leader election" not in project.compose("logs", *NODES)
+    project.assert_all_records_remain("orders")
+    project.write("orders")
+
+    project.compose("restart")
+    project.compose("up", "--wait")
+    project.assert_all_records_remain("orders")
+
+
+def test_an_update_from_the_last_release_keeps_all_records(engine, private_project, checkout, tmp_path):
     project = private_project
     shutil.rmtree(checkout)
     checkout.mkdir()
@@ -221,10 +240,3 @@ def test_an_update_from_the_last_release_and_a_restart_keep_all_records(engine, 
     assert project.compose("logs").count("since clean shutdown file was found") == 3
     project.assert_all_records_remain("orders")
     project.write("orders")
-
-    restart = re.search(r"`(docker compose restart)`.*`(.*?)` after it", manual.section("kafka.md", "Docker Compose"))
-    engine.type("\n".join(restart.groups()), cwd=project.directory)
-    assert project.compose("logs").count("since clean shutdown file was found") == 6
-    project.assert_all_records_remain("orders")
-    project.write("orders")
-    project.assert_all_records_remain("orders")
