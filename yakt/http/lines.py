@@ -18,6 +18,8 @@ from yakt.metadata.request import Confirmation, Origin, Request
 from yakt.node.interface import MetadataService
 
 MEDIA_TYPE = "application/x-ndjson"
+LAST_CHANGES = "yakt-last-changes"
+"""A header of the live page. If a request has it, so has the response, with `MetadataService.last_changes`."""
 LINES_MAX = 1024
 """The maximum number of lines in one request."""
 GROUP_MAX = 128

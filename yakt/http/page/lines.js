@@ -2,7 +2,7 @@
 
 export const PAGE = 25; // rows of a list
 
-const LAST_CHANGES = "yakt-last-changes"; // see last_changes.py
+const LAST_CHANGES = "yakt-last-changes"; // see yakt/queries/last_changes.py
 
 /** A reply: `ok` false for a refusal; `pairs` of its last line, `rows` of those before it, each with its kind in `_`. */
 export const ask = async (lines, signal) => repliesOf(await post(lines, signal));

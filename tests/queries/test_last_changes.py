@@ -3,10 +3,10 @@
 import pytest
 
 from tests.queries.clusters import new_cluster
-from yakt.http import last_changes as module
-from yakt.http.last_changes import last_changes
 from yakt.metadata.records import ConfigRecord, NoOpRecord
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
+from yakt.queries import last_changes as module
+from yakt.queries.last_changes import last_changes
 
 
 @pytest.mark.parametrize(
@@ -22,9 +22,9 @@ from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 def test_an_offset_moves_only_with_the_changes_that_it_stands_for(record, moved):
     cluster = new_cluster()
     cluster.topic("a", (11, 12))
-    before = last_changes(cluster.image).split()
+    before = last_changes(cluster.image)
     cluster.write(record)
-    assert [old != new for old, new in zip(before, last_changes(cluster.image).split(), strict=True)] == moved
+    assert [old != new for old, new in zip(before, last_changes(cluster.image), strict=True)] == moved
 
 
 def test_a_change_is_not_hidden_by_many_later_ones_without_an_effect(monkeypatch):
@@ -36,5 +36,5 @@ def test_a_change_is_not_hidden_by_many_later_ones_without_an_effect(monkeypatch
         cluster.topic(name, (11,))
         for value in range(4):
             cluster.write(ConfigRecord(TOPIC_CONFIG, "a", "retention.ms", str(value)))
-        seen.add(last_changes(cluster.image).split()[1])
+        seen.add(last_changes(cluster.image)[1])
     assert len(seen) == 3

@@ -11,16 +11,14 @@ from yakt.image.image import MetadataImage
 from yakt.image.tables import Change
 from yakt.metadata.rows import BROKER_CONFIG
 
-HEADER = "yakt-last-changes"
-"""If a request to /v1/lines has this header, so has the response, with the value of `last_changes`."""
 SEARCHED_MAX = 1000
 """How many changes are searched for one that affects forecasts."""
 
 _KINDS_WITHOUT_EFFECT = frozenset({"producer", "quota", "scram", "token"})
 
 
-def last_changes(image: MetadataImage) -> str:
-    """Two offsets, with a space between them: the end of the last change, and of the last one that affects forecasts.
+def last_changes(image: MetadataImage) -> tuple[int, int]:
+    """The end offset of the last change, and of the last one that affects forecasts.
 
     If such a change is not found, the offset is that of the oldest change that was searched. So an offset can move
     without need, but never stands still when it should move.
@@ -29,9 +27,9 @@ def last_changes(image: MetadataImage) -> str:
     last = recent.changes[-1].offset + 1 if recent.changes else recent.start_offset
     for change in islice(reversed(recent.changes), SEARCHED_MAX):
         if _affects_forecasts(change):
-            return f"{last} {change.offset + 1}"
+            return last, change.offset + 1
     is_cut = len(recent.changes) > SEARCHED_MAX
-    return f"{last} {recent.changes[-SEARCHED_MAX].offset if is_cut else recent.start_offset}"
+    return last, recent.changes[-SEARCHED_MAX].offset if is_cut else recent.start_offset
 
 
 def _affects_forecasts(change: Change) -> bool:
