@@ -226,7 +226,7 @@ def test_users_see_only_the_tokens_that_they_own_or_may_renew() -> None:
 async def test_a_check_shows_no_partitions_of_hidden_topics(node: Closed) -> None:
     await node.admin("ACL ADD cluster/ principal=User:a operation=ALTER")
     hidden, seen = (format_uuid(node.server.service.image.topics.get(name).id) for name in ("hidden", "t"))
-    shown = repr((await node.ok("a", "BROKER FENCE 11 check=true")).rows)
+    shown = repr(list((await node.ok("a", "BROKER FENCE 11 check=true")).rows))
     assert (seen in shown, hidden in shown) == (True, False)
 
 
