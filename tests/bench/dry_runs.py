@@ -1,7 +1,8 @@
 """The leader's longest pause during a large command, and during its dry run.
 
 Three nodes have three made-up brokers, each with the given number of replicas. Another process asks the leader PING
-without a pause, so its longest wait is the longest time for which the leader has served nobody.
+without a pause, so its longest wait is the longest time for which the leader has served nobody. Times are in ms. The
+ratio is that of the longest dry run to the real command.
 """
 
 import argparse
@@ -43,9 +44,9 @@ def ping(address, is_ready, is_done, longest_s):
             time.sleep(0.001)
 
 
-def longest_pause_ms(leader, work):
+def longest_pause_ms(node, work):
     is_ready, is_done, longest_s = multiprocessing.Event(), multiprocessing.Event(), multiprocessing.Value("d")
-    process = multiprocessing.Process(target=ping, args=(leader, is_ready, is_done, longest_s))
+    process = multiprocessing.Process(target=ping, args=(node, is_ready, is_done, longest_s))
     process.start()
     is_ready.wait()
     try:
@@ -98,6 +99,7 @@ def measure(sources, replicas, command, ways):
             "http": lambda: delete_broker(http, "&check=true"),
         }
         pauses = {way: longest_pause_ms(leader, dry_runs[way]) for way in ways}
+        pauses["forwarder"] = longest_pause_ms(lines[index - 1], dry_runs["follower"])
         return pauses | {"real": longest_pause_ms(leader, lambda: send(leader, command))}
 
 
@@ -109,7 +111,7 @@ def main(words=None):
     parser.add_argument("--release", metavar="COMMIT", help="measure this commit instead of the working tree")
     arguments = parser.parse_args(words)
 
-    print("| replicas | command | real, ms | dry run at the leader | at a follower | over HTTP | highest ratio |")
+    print("| replicas | command | real | dry run | through a follower | over HTTP | ratio | that follower's pause |")
     with tempfile.TemporaryDirectory() as directory:
         sources = check_out(arguments.release, Path(directory)) if arguments.release else SOURCES
         for replicas in arguments.replicas:
@@ -119,7 +121,8 @@ def main(words=None):
                 medians = {way: statistics.median(one[way] for one in rounds) for way in rounds[0]}
                 cells = [f"{medians[way]:.0f}" if way in medians else "" for way in ("real", *WAYS)]
                 ratio = max(medians[way] for way in ways) / medians["real"]
-                print(f"| {replicas:,} | `{command}` | {' | '.join(cells)} | {ratio:.2f} |", flush=True)
+                cells += [f"{ratio:.2f}", f"{medians['forwarder']:.0f}"]
+                print(f"| {replicas:,} | `{command}` | {' | '.join(cells)} |", flush=True)
 
 
 if __name__ == "__main__":

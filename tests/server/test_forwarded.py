@@ -11,7 +11,6 @@ from tests.kafka.harness import Quorum, running_quorum
 from tests.node.cluster import Node, parse
 from yakt.ids import NodeId
 from yakt.image.access import AccessRules
-from yakt.line import replies
 from yakt.line.grammar import parse_result
 from yakt.metadata import commands as c
 from yakt.metadata.answers import Answer, Result
@@ -98,21 +97,21 @@ async def test_an_odd_command_concerns_neither_its_node_nor_its_neighbours(
     assert codes(await submit(quorum, FOLLOWER, configs(1, 1), odd, configs(1, 2))) == ["OK", code, "OK"]
 
 
-async def test_a_large_dry_run_is_formatted_outside_the_leaders_turn_and_arrives_whole(quorum, monkeypatch):
+async def test_a_large_dry_run_is_formatted_and_parsed_outside_the_turns_and_arrives_whole(quorum, monkeypatch):
     await submit(quorum, FOLLOWER, parse("BROKER REGISTER 11 host=h port=1 alive=true"))
     tasks = set()
 
-    def format_row(row):
-        tasks.add(trio.lowlevel.current_task().name)
-        return replies.format_row(row)
+    def noting_task(function):
+        return lambda value: tasks.add(trio.lowlevel.current_task()) or function(value)
 
-    monkeypatch.setattr(forwarded, "format_row", format_row)
+    for name in ("format_row", "parse_reply_line"):
+        monkeypatch.setattr(forwarded, name, noting_task(getattr(forwarded, name)))
     check, write = await submit(
         quorum, FOLLOWER, *map(parse, ["TOPIC CREATE t partitions=999 check=true", "TOPIC CREATE u"])
     )
     assert [row.pairs["fields"].get("partitionId") for row in check.rows] == [None, *range(999)]
     assert write.pairs["partitions"] == 1
-    assert ["start_task" in name for name in tasks] == [True]
+    assert ["start_task" in task.name for task in tasks] == [True, True]
 
 
 async def test_rows_that_do_not_fit_into_the_response_are_left_out(

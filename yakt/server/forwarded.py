@@ -16,7 +16,7 @@ from yakt.line import grammar
 from yakt.line.arguments import INT32_MAX
 from yakt.line.formatting import format_request
 from yakt.line.refusal_log import log_if_refused
-from yakt.line.replies import format_end, format_row
+from yakt.line.replies import ReplyLine, format_end, format_row, parse_reply_line, result_of
 from yakt.line.words import LINE_SIZE_MAX
 from yakt.logger import logger
 from yakt.metadata.answers import Answer, Result
@@ -33,7 +33,9 @@ from yakt.peer.messages import ForwardRequest, ForwardResponse, ForwardResult
 REPLIES_SIZE_MAX = RESPONSE_SIZE_MAX // 2
 """Bytes of data lines in one response. The rest of the frame is left for the last line of each reply."""
 PIECE_ROWS = 200
-"""Data lines that are formatted before other work gets its turn. A dry run can have one for each replica."""
+"""Data lines that are formatted or parsed before other work gets its turn. A dry run can have one for each replica."""
+PIECE_SIZE = 1 << 17
+"""A response with more bytes is parsed in pieces. Those of ordinary writes are far smaller."""
 
 
 def request_of(group: WriteGroup, leader: NodeId, now: Instant) -> ForwardRequest:
@@ -119,8 +121,32 @@ def take_request(service: NodeService, request: ForwardRequest, reply: Callable[
 
 
 def take_response(service: NodeService, leader: NodeId, response: ForwardResponse, correlation: int) -> None:
-    """Pass the leader's results to the service. Raises RemoteProtocolError if a result is not a reply."""
-    results = [_explain(service, leader, grammar.parse_result(result.text)) for result in response.results]
+    """Pass the leader's results to the service. Raises RemoteProtocolError if a short result is not a reply."""
+    if sum(len(result.text) for result in response.results) > PIECE_SIZE:
+        service.start_task(partial(_take_in_pieces, service, leader, response, correlation))
+        return
+    results = [grammar.parse_result(result.text) for result in response.results]
+    _take_results(service, leader, response, correlation, results)
+
+
+async def _take_in_pieces(service: NodeService, leader: NodeId, response: ForwardResponse, correlation: int) -> None:
+    """A follower that parsed a large dry run at once would stop fetching, and could cost the leader its majority."""
+    results = []
+    for forwarded in response.results:
+        texts = forwarded.text.removesuffix(b"\n").split(b"\n")
+        lines: list[ReplyLine] = []
+        for start in range(0, len(texts), PIECE_ROWS):
+            await budget.wait(budget.BULK, is_begun=True)
+            lines += map(parse_reply_line, texts[start : start + PIECE_ROWS])
+        results.append(result_of(lines))
+    _take_results(service, leader, response, correlation, results)
+    service.end_turn()
+
+
+def _take_results(
+    service: NodeService, leader: NodeId, response: ForwardResponse, correlation: int, parsed: Sequence[Result]
+) -> None:
+    results = [_explain(service, leader, result) for result in parsed]
     if service.node.leadership.answered(correlation, results):
         return
     ends = [0 if result.offset is None else result.offset + 1 for result in response.results]
