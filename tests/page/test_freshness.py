@@ -46,6 +46,15 @@ def await_reports(page, count):
         page.wait_for_event("requestfinished", lambda request: "STATUS" in (request.post_data or ""))
 
 
+def test_no_list_is_green_once_the_totals_show_a_problem_that_it_lacks(node, show):
+    page = show(node, "/")
+    expect(page.locator("#topics")).to_contain_text("in sync")
+    hold(page, "TOPIC LIST")
+    run(node, "BROKER FENCE 11")
+    expect(page.locator("#verdict")).to_contain_text("under-replicated")
+    assert page.evaluate("document.getElementById('topics').classList.contains('outdated')")
+
+
 def test_forecasts_explanations_and_histories_follow_the_cluster(node, show):
     names = ("broker/12", "broker/11", "topic/orders")
     page, explained, history = (show(node, f"/#{name}", viewport=PHONE) for name in names)

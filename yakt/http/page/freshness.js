@@ -16,11 +16,11 @@ const sources = [];
  * - `version()` is a text that changes whenever the answer may have changed.
  * - `load(signal)` asks, and stores the answer unless `signal` is aborted. It throws if it must be tried again.
  * - After each answer, the source rests for `rest` times as long as it waited, and starts at most once in `everyMs`.
- * - It counts as outdated once it has been behind for `graceMs`.
+ * - It counts as outdated once it has been behind for `graceMs`, or at once if it is behind and `isContradicted()`.
  * - If `isPatient()`, even another question waits for the one in flight.
  */
 export function source(declaration) {
-  const made = { rest: 0, everyMs: 0, graceMs: 0, isPatient: () => false, ...declaration, asked: null, answered: null, flight: null, nextAt: 0, behindSince: null };
+  const made = { rest: 0, everyMs: 0, graceMs: 0, isPatient: () => false, isContradicted: () => false, ...declaration, asked: null, answered: null, flight: null, nextAt: 0, behindSince: null };
   sources.push(made);
   return made;
 }
@@ -84,7 +84,7 @@ const isBehind = (one) => one.question() !== null && (one.answered?.question !==
 
 export function isOutdated(one) {
   one.behindSince = isBehind(one) ? (one.behindSince ?? performance.now()) : null;
-  return one.behindSince !== null && performance.now() - one.behindSince >= one.graceMs;
+  return one.behindSince !== null && (performance.now() - one.behindSince >= one.graceMs || one.isContradicted());
 }
 
 /** In how many seconds the source is asked again; 0 if that is under way. */

@@ -105,6 +105,9 @@ const wantedMoment = () => (state.pastError ? state.past : state.pastWanted);
 
 const question = () => JSON.stringify([wantedMoment(), state.open?.serial, wanted("").map(([line]) => line)]);
 
+const PROBLEM_TOTALS = ["fenced", "leaderless", "below_min_isr", "under_replicated"];
+let totalsOfLists = null;
+
 export const lists = source({
   question,
   version: () => (wantedMoment() === null ? `${state.recoveries} ${state.status?.applied}` : ""),
@@ -112,6 +115,7 @@ export const lists = source({
   everyMs: 900,
   rest: 3,
   graceMs: 4000,
+  isContradicted: () => PROBLEM_TOTALS.some((key) => state.summary?.[key] > totalsOfLists?.[key]), // a green row may have a problem by now
   isPatient: () => wantedMoment() !== null, // while the slider moves, only the last of its positions counts
 });
 
@@ -129,6 +133,7 @@ async function load(signal) {
     state.pastError = `That moment cannot be shown: ${summary.pairs.msg}.`;
     return;
   }
+  totalsOfLists = summary.pairs;
   if (at !== null || state.past !== null) state.summary = summary.pairs; // in the present, `live.js` has a newer one
   if (at !== state.past) settle(at === null ? null : summary.pairs.offset);
   parts.forEach(([, take], place) => take(replies[place]));
