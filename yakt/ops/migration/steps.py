@@ -36,7 +36,7 @@ def for_combined_quorum(server: KafkaServer, service: NodeService, node_file: Pa
     yield from _prepare(server, service, node_file)
     yield "2. Stop any separate brokers, and then all other servers at the same time, with SIGTERM."
     yield from _disable_kafka()
-    yield "3. Find the voter with the most recent metadata log (docs/backups.md#2-find-the-most-recent-log):"
+    yield "3. Find the voter whose metadata log has the highest epoch, and among those the highest offset:"
     yield _command("yakt snapshot verify", metadata)
     yield "4. On the machine of that voter ONLY, restore the node:"
     yield _command("yakt snapshot restore", metadata, "--config", node_file, "--one-node")
