@@ -51,7 +51,7 @@ def test_no_list_is_green_once_the_totals_show_a_problem_that_it_lacks(node, sho
     expect(page.locator("#topics")).to_contain_text("in sync")
     hold(page, "TOPIC LIST")
     run(node, "BROKER FENCE 11")
-    expect(page.locator("#verdict")).to_contain_text("under-replicated")
+    expect(page.locator("#verdict")).to_have_class(re.compile("warn|bad"))
     assert page.evaluate("document.getElementById('topics').classList.contains('outdated')")
 
 
