@@ -47,7 +47,8 @@ function momentOf(open) {
 /** What the answer depends on. A forecast also depends on the voters, and on the signs of degraded brokers. */
 function version() {
   const { open, lastChanges, recoveries, status, health } = state;
-  if (momentOf(open) !== null || (open.asked === "history" && state.past !== null)) return "";
+  if (open.asked === "history" && state.past !== null) return answer.answered?.version ?? ""; // another version would load it again
+  if (momentOf(open) !== null) return "";
   if (open.asked === "history") return `${recoveries} ${lastChanges.any}`;
   const voters = state.quorum?.rows.filter((row) => row._ === "voter");
   const ids = (rows) => rows?.map((row) => row.id);
