@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import aclosing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -16,10 +17,14 @@ import trio
 
 from tests.kafka.lab import checks
 from tests.kafka.lab.tools import Tools
+from tests.lab.broker.wire import Wire
 from tests.support.kafka_defaults import configs_like_kafka
+from tests.support.polling import eventually
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import Config
 from yakt.errors import RefusedError
+from yakt.kafka import apis
+from yakt.kafka.messages.replicas import MetadataRequest
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
 from yakt.lab.dev.configs import for_brokers
@@ -108,6 +113,17 @@ class KafkaCluster:
         keys = dict(word.split("=", 1) for word in words if "=" in word)
         arguments = [word for word in words if "=" not in word]
         return await self.client.ask(spec.name, *arguments, timeout=WAIT_S, **keys)
+
+    def wait_until_brokers_know(self, *topics: str) -> None:
+        """Wait until each running broker has replayed the creation of these topics.
+
+        A tool returns when the controller has answered, but a client may then ask any broker.
+        """
+        for broker in self.processes.brokers.values():
+            if broker.state == "serving":
+                with Wire(broker.address) as wire:
+                    listing = partial(wire.ask, apis.METADATA, MetadataRequest(None), 12)
+                    eventually(listing, lambda found: {topic.name for topic in found.topics}.issuperset(topics))
 
     def store_min_isr(self) -> None:
         """Store Kafka's default min ISR, unless the cluster has a value. The nodes need one before they enable ELR."""

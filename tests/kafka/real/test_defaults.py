@@ -51,6 +51,7 @@ def lose_disk(cluster, broker_id):
 
 
 def commit_offset(cluster, topic):
+    cluster.wait_until_brokers_know(topic)  # A coordinator refuses the offsets of a topic that it does not know.
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "readers", "log_level": 0})
     with closing(consumer):
         consumer.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)
@@ -116,6 +117,7 @@ def test_a_delayed_commit_of_javas_producer_exposes_no_aborted_record(cluster, r
 def test_a_pattern_does_not_delete_the_groups_offsets(cluster):
     cluster.tool("topics", "--create", "--topic", "old-offsets")
     commit_offset(cluster, "old-offsets")
+    cluster.wait_until_brokers_know("__consumer_offsets")  # The tool matches its pattern against one broker's topics.
     said = cluster.tools().run("topics", "--bootstrap-server", cluster.bootstrap, "--delete", "--topic", ".*offsets")
     assert said.status != 0
     assert "protect_internal_topics = false" in said.out + said.err
