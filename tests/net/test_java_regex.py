@@ -36,7 +36,7 @@ def test_a_group_that_java_fills_differently_gets_a_warning_only_if_it_is_used(p
 
 
 @pytest.mark.parametrize("pattern", [r"(?:(\w))+", "^(a)?+", "^(^|a){2}$", "([&&a])", r"(\141)", r"(a)(?!(b))\2?"])
-def test_a_rule_of_an_earlier_release_without_an_exact_translation_keeps_its_user_and_gets_a_warning(pattern):
+def test_a_rule_without_an_exact_translation_keeps_its_user_and_gets_a_warning(pattern):
     rules = f"RULE:b/c/,RULE:{pattern}/x$1/"
     assert mapped_name(rules, "a") == "xa"
     assert [number for number, _ in doubtful_rules(rules)] == [2]
@@ -87,11 +87,18 @@ def test_everyday_rules_for_kerberos_work_without_a_warning(rule, name, user):
         "^(?=.*CN=([^,]+)).*$",
         r"(?:.*,)?CN=((?:\\,|[^,])++).*",
         "(?:CN=([^,]*),?|[^,]+,?)+",
-        "CN=(?P<user>[a-z]{,9})(?#only Python has this syntax).*",
     ],
 )
-def test_the_patterns_of_earlier_releases_stay_accepted(pattern):
+def test_groups_in_lookaheads_and_loops_give_the_user(pattern):
     assert mapped_name(f"RULE:{pattern}/$1/", "CN=al,O=x") == "al"
+
+
+@pytest.mark.parametrize("pattern", ["CN=(?P<user>[a-z]+).*", "CN=([a-z]{,9}).*", "CN=([a-z]+)(?#comment).*"])
+def test_syntax_that_only_python_has_keeps_its_user_and_gets_a_warning(pattern):
+    """A broker does not start with such a rule."""
+    rule = f"RULE:{pattern}/$1/"
+    assert mapped_name(rule, "CN=al,O=x") == "al"
+    assert [number for number, _ in doubtful_rules(rule)] == [1]
 
 
 @pytest.mark.parametrize(
