@@ -1,6 +1,7 @@
 """The shell with a pipe, and at a terminal with prompt, completion, tables and events."""
 
 import os
+import re
 import shlex
 import signal
 import socket
@@ -59,6 +60,16 @@ def test_a_script_runs_to_its_end_and_exits_with_the_first_failure(node: Listeni
 )
 def test_exit_statuses_of_a_pipe(node: ListeningNode, text: str, status: int) -> None:
     assert pipe(text, "--server", node.address, "--json").returncode == status
+
+
+def test_a_script_sends_no_line_that_ends_in_a_backslash_or_has_single_quotes(node: ListeningNode) -> None:
+    script = "PING\nCONFIG SET client-metrics/cut metrics=x \\\n  --dry-run\nSCRAM SET ann password='secret'\n"
+    done = pipe(script, "--server", node.address)
+    assert re.findall(r"line (\d): nothing was sent", done.stderr) == ["2", "4"]
+    assert (done.returncode, "secret" in done.stdout + done.stderr) == (2, False)
+
+    stored = pipe("CONFIG GET client-metrics/cut\nSCRAM LIST\n", "--server", node.address)
+    assert (stored.returncode, "metrics=x" in stored.stdout, "=ann" in stored.stdout) == (0, False, False)
 
 
 def test_a_shell_with_an_empty_server_only_reads(node: ListeningNode, monkeypatch: pytest.MonkeyPatch) -> None:
