@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from tests.storage.directories import DIRECTORY_ID, replica
 from yakt.errors import CodecError
-from yakt.ids import Epoch, NodeId, Offset, Uuid
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.storage import format as fmt
 from yakt.storage.format import MetaProperties, QuorumState, RecoveryPoint
 
@@ -152,6 +152,12 @@ def test_voter_directories() -> None:
     directories = {NodeId(2): OTHER_DIRECTORY, NodeId(1): DIRECTORY_ID}
     assert fmt.format_voter_directories(directories) == DIRECTORIES
     assert fmt.parse_voter_directories(DIRECTORIES) == directories
+
+
+@pytest.mark.parametrize("found_at", [7, None])
+def test_foreign_logs_are_read_with_and_without_their_high_watermark(found_at) -> None:
+    logs = {ReplicaKey(NodeId(11), DIRECTORY_ID): (OffsetAndEpoch(Epoch(1), Offset(500)), found_at)}
+    assert fmt.parse_foreign_logs(fmt.format_foreign_logs(logs)) == logs
 
 
 def test_every_flipped_bit_of_voter_directories_is_noticed() -> None:

@@ -16,7 +16,8 @@ def check_together(
 ) -> list[str]:
     """Return the warnings of a change whose single values are valid. Raises RefusedError if they do not go together.
 
-    A conflict that only a dynamic default causes is a warning, because earlier releases accepted such a change.
+    A conflict that only a dynamic default causes is a warning, because Kafka's controller checks only against
+    its own properties, and accepts the change.
     """
     check = partial(check_rules, kind, before, after, has_tiered_storage=settings.tiered_storage)
     try:

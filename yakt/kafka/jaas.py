@@ -52,7 +52,5 @@ def _unescaped(escape: re.Match[str]) -> str:
 
 
 def _lenient_value(option: re.Match[str]) -> str:
-    """The value of an option in a text that Kafka would reject. A backslash only escapes the next character, as it did
-    up to 0.3.0.
-    """
+    """The value of an option in a text that Kafka would reject. A backslash only escapes the next character."""
     return re.sub(r"\\(.)", r"\1", option["word"] or option["quoted"])

@@ -67,6 +67,6 @@ def published_secrets(image: MetadataImage) -> Iterator[Reason]:
             repair = f"and type CONFIG DELETE broker/{name} {key}"
         yield Reason(
             ReasonCode.SECRET_PUBLISHED,
-            f"the value of {key} of broker/{name} contains a secret, which brokers and earlier releases do not hide. "
+            f"the value of {key} of broker/{name} contains a secret, which brokers do not hide. "
             f"Change that secret, {repair}",
         )

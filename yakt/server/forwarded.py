@@ -17,7 +17,6 @@ from yakt.line.arguments import INT32_MAX
 from yakt.line.formatting import format_request
 from yakt.line.refusal_log import log_if_refused
 from yakt.line.replies import ReplyLine, format_end, format_row, parse_reply_line, result_of
-from yakt.line.words import LINE_SIZE_MAX
 from yakt.logger import logger
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import AddVoter
@@ -50,8 +49,7 @@ def request_of(group: WriteGroup, leader: NodeId, now: Instant) -> ForwardReques
         for request in group.requests[:FORWARD_LINES_MAX]:
             line = format_request(request)
             size += len(line) + 4
-            # A leader of release 0.1 refuses all lines of a frame if one of them is longer than a client's may be.
-            if size > FORWARD_SIZE_MAX or (lines and max(len(line), len(lines[0])) > LINE_SIZE_MAX):
+            if size > FORWARD_SIZE_MAX:
                 break
             lines.append(line)
     except Exception as exc:

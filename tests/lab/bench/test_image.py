@@ -22,16 +22,7 @@ def test_everything_is_measured(capsys: pytest.CaptureFixture[str]) -> None:
     assert costs["elect it again"]["partitions"] == 1500
     assert costs["fence a broker"]["partitions"] == 1650  # it also has a replica of half of the other 300
     assert report["memory"]["bytes_a_partition"] > 0
-    # What programs read before there was a list of costs
-    assert report["fence"].keys() == report["balance"].keys()
-    assert report["fence"]["records"] >= 1500
-    assert report["fence"]["leader_s"] == pytest.approx(costs["fence a broker"]["leader_us"] * 1650 / 1e6)
-    assert 0 < report["fence"]["decide_s"] < report["fence"]["leader_s"]
-    for name in ("create", "small_topics"):
-        assert report[name]["topics_a_second"] > 0
-    assert report["small_topics"]["bytes"] > 0
-    for name in ("snapshot", "load"):
-        assert report[name]["seconds"] > 0
+    assert costs["fence a broker"]["records"] >= 1500
 
 
 def test_the_wait_for_the_preferred_election_is_not_part_of_its_cost() -> None:

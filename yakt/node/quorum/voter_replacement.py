@@ -82,7 +82,7 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
             if isinstance(result, Answer):
                 return result
             if result is not None and not may_pass(result, request.options):
-                return refusal_after(progress.change, result) if progress.change else result
+                return errors.after_change(result, progress.change, "QUORUM SHOW") if progress.change else result
             if result is not None and result.maybe and not progress.change:
                 progress.change = f"voter {voter} may have been removed or added"
             await trio.sleep(PAUSE_S)
@@ -94,14 +94,6 @@ def may_pass(refusal: RefusedError, options: Options) -> bool:
     if refusal.code == "NOT_LEADER":
         return options.forward  # With `forward=false`, the client must ask the leader itself.
     return refusal.maybe or refusal.code in ("CHANGE_IN_PROGRESS", "NO_LEADER")
-
-
-def refusal_after(change: str, refusal: RefusedError) -> RefusedError:
-    """The answer if a step is refused after `change`, a clause that says what has happened to the voters."""
-    if refusal.code == "NOT_LEADER":
-        # The command must be repeated. After `applied=maybe`, clients up to release 0.13.0 do that only for a TIMEOUT.
-        return timed_out(maybe=True, message=f"{change}, and then the leader changed; repeat the command to continue")
-    return errors.after_change(refusal, change, "QUORUM SHOW")
 
 
 async def _step(node: LocalNode, request: Request, voter: int, progress: _Progress, since_ms: float) -> Result | None:
@@ -168,10 +160,7 @@ async def _refusal_of_addition(node: LocalNode, request: Request, added: AddVote
     if isinstance(result, Answer):
         return None  # Another command has removed the old disk meanwhile.
 
-    # The old disk is the expected obstacle. The leader then has a hint only if a node has connected with another disk.
-    # That matters with a leader of release 0.13.0 or earlier, whose rows do not tell a broker from a node.
-    is_expected = result.code == "DUPLICATE_VOTER" and result.hint is not None
-    return None if is_expected else result
+    return None if result.code == "DUPLICATE_VOTER" else result  # The old disk is the expected obstacle.
 
 
 def _silence_ms(replica: Mapping[str, Value]) -> float:

@@ -8,13 +8,14 @@ import msgspec
 import trio
 
 from yakt.errors import RefusedError
+from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.queries import EnsureVoter
 from yakt.metadata.request import DEFAULT_OPTIONS, ENSURE_EXTRA_MS, Options, Request
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum.voter_addition import ANSWER_S, PAUSE_S, add_voter
-from yakt.node.quorum.voter_replacement import may_pass, refusal_after, replace_voter
+from yakt.node.quorum.voter_replacement import may_pass, replace_voter
 
 _REQUESTS_OF_REPLACEMENT = 7
 """The refused addition, three looks at the leader's replicas, a dry run, and the two changes."""
@@ -53,7 +54,7 @@ async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -
         await trio.sleep(PAUSE_S)
 
     if may_have_changed and not result.maybe:
-        return refusal_after(f"voter {wanted.id} may have been removed or added", result)
+        return errors.after_change(result, f"voter {wanted.id} may have been removed or added", "QUORUM SHOW")
     return result
 
 

@@ -12,8 +12,7 @@ of a server:
     {"id":11,"state":"done","is_reachable":true,"canary":"passed"}
     {"id":2,"state":"done","kept_running":true}
 
-A release ignores the fields that it does not know: `retentions` up to 0.15.0, also `kept_running` in 0.6.0, and also
-`canary` and `before` in 0.5.0.
+A release ignores the fields that it does not know, as 0.15.0 does with `retentions`.
 
 Lines are only appended, and the file is never replaced, because running restart commands hold the lock on its inode.
 A last line without its line feed was not synced, so nothing has depended on it, and it is ignored.
