@@ -2,6 +2,11 @@
 //
 // Each thing that the page loads is a source. A source says what the reader wants of it, and which version of the cluster its
 // data depends on. This module decides when it is loaded, and whether it is outdated. No view decides either.
+//
+// While its node is silent, the page shows the last known state, and it recovers when the node does. While no active controller
+// confirms the node's state, the page shows the node's own copy of the metadata. An answer that is behind stays until the next
+// one arrives. A forecast can take a node seconds in a large cluster, so the page asks again only after a change that can
+// affect the forecast, and first rests (REST in dialog.js). The button "Ask now" ends that rest.
 
 import { changed, state } from "./state.js";
 
