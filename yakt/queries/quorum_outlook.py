@@ -2,6 +2,14 @@
 
 A voter counts only if something shows that it works. For the present of a running cluster that is the leader's report.
 For files and for the past it is the log, which has information only on the voters that are brokers too.
+
+A voter counts towards the surviving majority only if the active controller reports that the voter is fetching and has
+caught up. If the voter is a combined server, its broker must also be neither fenced nor in a controlled shutdown. The
+log does not say whether a dedicated controller is running. So if only the log is available, the outage includes a
+voter, and the remaining majority would depend on a dedicated controller, the fate of the quorum is unknown.
+
+If nothing else names the voters, the registered controllers are taken for the voters. That would overlook a voter that
+has never registered. So if any of the assumed voters is also a broker, no broker is reported as safe to stop.
 """
 
 from collections.abc import Collection, Mapping

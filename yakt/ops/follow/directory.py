@@ -2,6 +2,7 @@
 
 This is the directory of a node with the id -1, which neither Kafka nor `yakt serve` starts with. `before-OFFSET` in it
 has the log and the snapshots that ended at OFFSET when a gap or a contradiction made the follower start over.
+Those subdirectories count towards the retention limits. When a limit is reached, they are deleted first, each whole.
 """
 
 import filecmp
