@@ -14,6 +14,9 @@ These traits are imitated. None has been compared with a Mac.
 - The path of a Unix socket has fewer than 104 bytes, and there are no abstract addresses.
 
 Not imitated are kqueue, the file system and Apple's programs. A Python that ignores or replaces PYTHONPATH sees Linux.
+
+The README's test and the quick tests run under the imitation. The slow tests, such as those of `yakt apply` over ssh,
+have not run under it.
 """
 
 import os
