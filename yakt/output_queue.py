@@ -8,6 +8,7 @@ reader to wait for, and is still written directly.
 
 A full queue drops its oldest lines, because the newest ones say why a process has ended. The thread writes the number
 of dropped lines in their place. Lines that are printed under `never_dropped` stay in the queue.
+The replies of `yakt dev` are such lines: while too many of them are unread, the next command waits.
 
 A process that is ending waits while the reader keeps reading its remaining lines. If the reader takes nothing for
 EXIT_PATIENCE_S, the process exits without those lines, and the last line that it wrote may be incomplete. Another
