@@ -115,7 +115,11 @@ async def show_health(view: LogView, *, as_voter: bool) -> Answer:
             reports = await view.voter_reports()
     tolerates, problems = tolerance(reports) if reports else (None, [])
     if as_voter:
-        reasons.append(Reason(ReasonCode.READ_ONLY, "this node is read-only and is not a voter"))
+        text = (
+            "this node is read-only and is not a voter: use `yakt health` without --voter, or the probe /readyz "
+            "instead of /voterz"
+        )
+        reasons.append(Reason(ReasonCode.READ_ONLY, text))
     problems += [*view.findings(), *view.strain()]
     if limit.cancelled_caught and all(problem.code != ReasonCode.QUORUM_UNKNOWN for problem in problems):
         text = f"the health of the voters is unknown: the leader has not described them within {_WHOLE_HEALTH_S:g} s"

@@ -60,7 +60,8 @@ def describe_stuck(batch: Response) -> str:
         f"link seems too slow for {batch.size // 1024:,} KiB at once; set "
         f"controller.quorum.request.timeout.ms={SLOW_LINK_TIMEOUT_MS} and "
         f"controller.quorum.fetch.timeout.ms={SLOW_LINK_TIMEOUT_MS} in its properties file, or higher values if the "
-        "file already has these, and restart it"
+        "file already has these, and restart it. These timeouts have a cost: if the active controller hangs or "
+        "vanishes, the broker needs longer than its session to find the next one, and can be fenced for about 10 s"
     )
 
 

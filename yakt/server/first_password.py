@@ -57,7 +57,9 @@ async def set_first_password(config: Config, service: NodeService) -> None:
             command = SetScramCredential(user, _SCRAM_SHA_256, read_password(file), ITERATIONS_MIN)
         except ValueError as exc:
             if str(exc) != logged:
-                logger.warning("the first password is not set yet", reason=(logged := str(exc)))
+                logged = str(exc)
+                hint = "fix the file that the setting first_password_file names; the node keeps trying"
+                logger.warning("the first password is not set yet", reason=logged, hint=hint)
         else:
             # All nodes try this at once, and the first one wins.
             result = await service.submit(Request(command, THIS_NODE, Options(if_offset=service.applied_end_offset)))

@@ -63,9 +63,11 @@ def test_each_voter_that_does_not_count_has_its_reason_and_what_to_do() -> None:
         "start that node, or check why it cannot reach the leader; "
         "if its disk is lost, start the node with an empty data directory, then run QUORUM REPLACE id=2",
         "node 3 (10.0.0.3:7101) is an observer and does not vote: its data directory is not the one that the quorum "
-        "knows for it; QUORUM REPLACE id=3 makes it a voter with its current directory",
+        "knows for it. If its original disk is merely not mounted, stop that node, mount the disk, and start the node. "
+        "If the original disk is lost, QUORUM REPLACE id=3 makes it a voter with its current directory",
         "node 4 (10.0.0.4:7101) has lost records that it had acknowledged, and counts towards the majority again "
-        "once it has caught up",
+        "once it has caught up: QUORUM SHOW shows its lag. Then find the cause, which can be a rolled-back disk "
+        "(docs/empty-disks.md#rolled-back-disks), or a disk that loses data after a sync",
         "writes need 3 of 5 voters",
     )
 

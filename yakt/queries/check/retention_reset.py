@@ -64,8 +64,8 @@ def _with_cure(facts: Facts, exposed: Mapping[int, int]) -> Finding:
         )
     advice.append(
         f"In the brokers' files, write the retention as {RETENTION_MS.key}, and any log.roll.hours as log.roll.ms. Do "
-        "that before you start a broker that is down. Then restart the brokers one at a time. "
-        f"{STORED_DEFAULTS_PAGE} has the steps."
+        "that before you start a broker that is down. Then restart the brokers one at a time, and check again "
+        f"when all of them run. {STORED_DEFAULTS_PAGE} explains the bug."
     )
     problem = f"{brokers_have(len(exposed))} a retention in hours or minutes, and a release before Kafka 3.9."
     return Finding(
