@@ -2,7 +2,7 @@
 
 Kafka collects many batches in one MetadataDelta, and applies them together. That is a *step* here. For a running broker
 it is one fetch, and at a start it is all the log since the broker's own snapshot. Four bugs make the result depend on
-where the steps end. docs/leftovers.md describes their effects.
+where the steps end. yakt/kafka/README.md describes their effects.
 
 1. A deleted topic keeps its configs, if its first config is in the step that deletes it (ConfigurationsDelta, Kafka 3.9
    to 4.4). So each config is deleted by a record of its own too. A request for more than `FEW_DELETIONS_MAX`
