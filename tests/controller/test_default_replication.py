@@ -64,9 +64,12 @@ def test_cordoned_brokers_never_leave_a_topic_with_one_replica():
         replication(cluster)
 
 
-def test_a_topic_gets_three_replicas_during_a_controlled_shutdown():
-    cluster = with_kafka_brokers(3)
+@pytest.mark.parametrize("cordoned", [(), (14,)])
+def test_a_topic_gets_three_replicas_during_a_controlled_shutdown(cordoned):
+    cluster = with_kafka_brokers(3 + len(cordoned))
     cluster.topic("led", (13, 11))
+    for broker_id in cordoned:
+        cluster.do(c.HeartbeatBroker(broker_id, cordoned=cluster.image.brokers.get(broker_id).directories))
     cluster.do(c.HeartbeatBroker(13, at=0, shutdown=True))
     assert (cluster.image.brokers.get(13).shutting_down, cluster.image.brokers.get(13).fenced) == (True, False)
     _, *partitions = cluster.records_of(c.CreateTopic("t", partitions=6))
