@@ -346,14 +346,34 @@ def as_kafka(script: str) -> str:
     return f"sudo -u {BROKER.unit} {BROKER.software}/bin/{script}"
 
 
+def replication_warnings(layout: Layout) -> Iterator[str]:
+    """The first brokers decide the replication factors, so their risks outlast the addition of further brokers.
+
+    A directory does not show the min ISR of a small cluster: a new one gets 2, but an older one may have 1.
+    """
+    first_count = len(layout.first_brokers)
+    if first_count >= recommended.REPLICAS:
+        return
+
+    if first_count == 1:
+        risk = "topics get one replica, so a lost disk loses all records"
+    else:
+        risk = "writes with acks=all stop while either broker is down, unless min ISR is 1, which can lose records"
+    brokers = "one broker" if first_count == 1 else "two brokers"
+    if len(layout.brokers) < recommended.REPLICAS:
+        yield f"With {brokers}, {risk}. Use three in production."
+    else:
+        yield (
+            f"The cluster began with {brokers}, and its files and older topics keep that replication factor. So a "
+            "restart of a broker can stop writes with acks=all, and a lost disk can lose records. Run `yakt check "
+            "--bootstrap-server`, and follow its advice on replicas."
+        )
+
+
 def warnings(layout: Layout) -> Iterator[str]:
     """The risks that follow from the user's choice of servers and release."""
     yield from quorum_warnings(layout)
-
-    if len(layout.brokers) == 1:
-        yield "With one broker, topics get one replica, so a lost disk loses all records. Use three in production."
-    elif len(layout.brokers) < recommended.REPLICAS:
-        yield "With two brokers, writes with acks=all stop while either broker is down. Use three in production."
+    yield from replication_warnings(layout)
 
     release = layout.release
     if "transaction.version" not in release.levels:
