@@ -253,7 +253,8 @@ def test_acls_are_ignored_only_without_any_sign_of_an_authorizer(
     machine, check, properties, records, status, is_written
 ):
     machine.log(ADMIN, *records)
-    assert "ignore_acls" not in check(properties, status)
+    is_left_to_the_user = properties == SSL  # Only the brokers' files show whether there is an authorizer.
+    assert ("ignore_acls" in check(properties, status)) == is_left_to_the_user
     assert ("ignore_acls" in Path("node3001.toml").read_text()) == is_written
 
 
@@ -269,6 +270,15 @@ def test_a_file_that_a_first_acl_would_close_passes_with_a_warning(machine, chec
     file = Path("node3001.toml")
     file.write_text(file.read_text().replace("ignore_acls = true", ""))
     assert "set ignore_acls = true in [access]" in machine.check(0)
+
+
+@pytest.mark.parametrize("choice", ["ignore_acls = true", 'super_users = ["User:admin"]'])
+def test_a_cluster_with_passwords_but_an_open_controller_is_warned_until_it_chooses(machine, check, choice):
+    assert "change the password of another user" in check("", 0)
+    file = Path("node3001.toml")
+    text = re.sub(r"(?m)^super_users.*\n", "", file.read_text())
+    file.write_text(text.replace("[access]\n", f"[access]\n{choice}\n"))
+    assert "change the password of another user" not in machine.check(0)
 
 
 def test_ignore_acls_is_an_obstacle_once_the_log_has_acls(machine, check):
