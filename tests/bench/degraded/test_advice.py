@@ -80,6 +80,7 @@ async def without_eligible_leader_replicas(directory):
 
 async def with_eligible_leader_replicas(directory):
     async with degradable_cluster(attrs.evolve(MANUAL, releases=[NEWEST] * 3), directory) as cluster:
+        await cluster.rows("CONFIG SET broker/ min.insync.replicas=1")
         await cluster.rows("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         typed = await follow_advice(cluster, 11, Fault.CUT_OFF)
         assert typed == ["BROKER DEMOTE 11"], typed

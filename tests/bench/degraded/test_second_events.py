@@ -36,6 +36,7 @@ async def pause_until_fenced(cluster, *broker_ids):
 async def play(directory):
     async with degradable_cluster(SETUP, directory) as cluster:
         servers = cluster.load.servers
+        await cluster.rows("CONFIG SET broker/ min.insync.replicas=1")
         await cluster.rows("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
         controller = await cluster.active_controller()
         cluster.degrade(11, Fault.LISTENER)
