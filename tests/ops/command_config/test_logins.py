@@ -35,6 +35,11 @@ def file(tmp_path, monkeypatch):
     return path
 
 
+def test_the_comments_of_a_jaas_file_may_be_in_another_encoding(file):
+    file.write_bytes("  // Größe\n/* für\n * Jürgen */\n".encode("latin-1") + file.read_bytes())
+    assert login_of(PLAIN).password.endswith("grün")
+
+
 @pytest.mark.parametrize("form", ["{}", "={}", "file://{}", "'{}'"])
 def test_the_client_section_gives_the_module_of_the_mechanism(file, monkeypatch, form):
     monkeypatch.setenv("KAFKA_OPTS", f"-Xmx1g -Djava.security.auth.login.config={form.format(file)} -Dsecret=pw")
