@@ -15,6 +15,7 @@ from typing import Literal, TypeAlias
 import aiokafka
 import confluent_kafka
 
+from tests.lab.broker import aiokafka_consumer
 from tests.lab.broker.wire import WAIT_S
 from yakt.lab.dev.releases import Release
 
@@ -138,7 +139,7 @@ class Aiokafka(Client):
 
     def consume(self, servers: str, topic: str, count: int, take: Take, group: str | None) -> None:
         async def consume() -> None:
-            async with aiokafka.AIOKafkaConsumer(
+            async with aiokafka_consumer.Consumer(
                 topic, bootstrap_servers=servers, group_id=group, auto_offset_reset="earliest"
             ) as consumer:
                 for _ in range(count):
