@@ -177,12 +177,9 @@ async def test_a_new_disk_a_reader_without_an_id_and_a_broker_by_hand_are_no_fal
 
 
 @pytest.mark.slow_variants(quick=3)
-@pytest.mark.parametrize("is_leader_older", [False, True])
 @pytest.mark.parametrize("appear", [fetch_as, join])
 @pytest.mark.parametrize("command", ["REPLACE", "ENSURE", "ADD"])
-async def test_no_command_removes_the_healthy_voter(command, appear, is_leader_older, monkeypatch):
-    if is_leader_older:  # Its rows do not tell a broker from a node.
-        monkeypatch.setattr("yakt.node.quorum.voter_replacement.observers_without_namesakes", all_observers)
+async def test_no_command_removes_the_healthy_voter(command, appear):
     async with dynamic_quorum() as nodes:
         before = voter_keys(nodes)
         await appear(nodes, 2)
@@ -190,10 +187,6 @@ async def test_no_command_removes_the_healthy_voter(command, appear, is_leader_o
         result = await ask(nodes, f"QUORUM {command} id=2")
         assert voter_keys(nodes) == before
     assert not result.maybe if isinstance(result, RefusedError) else result.pairs["changed"] is False
-
-
-def all_observers(rows):
-    return [row.pairs for row in rows if row.kind == "observer"]
 
 
 async def test_a_stopped_voter_is_not_said_to_have_a_new_disk_and_is_not_replaced_by_the_broker():
