@@ -4,6 +4,7 @@ import itertools
 import os
 import socket
 import ssl
+import struct
 import threading
 from contextlib import suppress
 
@@ -22,6 +23,8 @@ from yakt.kafka.messages import brokers, fetch
 _PAUSE_S = 0.3
 _SHUTDOWN_S = 3
 """Without a controlled shutdown in this time, the next process has to wait for the end of the session."""
+_FIRST_BATCH = struct.Struct(">12xi7xi")
+"""The leader's epoch and the last offset, in the header of the batch at offset 0."""
 _BROKEN = (OSError, EOFError, trio.BrokenResourceError)
 
 
@@ -41,6 +44,9 @@ class StandInBroker:
         self._socket = socket.create_server(address)
         self._incarnation_id = os.urandom(16)
         self._epoch = None
+        self._leader_epoch = 0
+        self._log_end = (0, 0)
+        """The offset after the only batch that the broker keeps, and the epoch of that batch."""
         self.is_connected = False
         """Whether the active controller has accepted a heartbeat on a connection that is still open."""
         self._stopping = threading.Event()
@@ -80,6 +86,14 @@ class StandInBroker:
     async def _use_until_refused(self, client, address):
         if self._login and await log_in(client, *self._login):
             return
+
+        # As with Kafka, the log comes first. A node takes a running broker that fetches from offset 0 for a copy.
+        if self._log_end == (0, 0):
+            await self._fetch(client)  # This tells the leader's epoch.
+            await self._fetch(client)
+            if self._log_end == (0, 0):
+                return
+
         if self._epoch is None:
             listener = brokers.BrokerRegistrationListener("SSL", *address)
             request = registration(self._id, self._cluster_id)
@@ -90,22 +104,24 @@ class StandInBroker:
             self._epoch = registered.broker_epoch
 
         heartbeat = brokers.BrokerHeartbeatRequest(self._id, self._epoch, current_metadata_offset=self._epoch)
-        leader_epoch = 0
         while not (await client.ask(apis.BROKER_HEARTBEAT, 1, heartbeat)).error_code:
             self.is_connected = True
             if self._stopping.is_set():
                 await client.ask(apis.BROKER_HEARTBEAT, 1, replace(heartbeat, want_shut_down=True))
                 return
-            leader_epoch = await self._fetch(client, leader_epoch)
+            await self._fetch(client)
             await trio.sleep(_PAUSE_S)
 
-    async def _fetch(self, client, leader_epoch):
-        """A fetch makes the broker an observer of the quorum. Returns the leader's epoch."""
-        request = fetching(leader_epoch, 0, 0)
+    async def _fetch(self, client):
+        """A fetch makes the broker an observer of the quorum."""
+        request = fetching(self._leader_epoch, *self._log_end)
         request = replace(request, cluster_id=self._cluster_id, replica_state=fetch.FetchReplicaState(self._id))
         response = await client.ask(apis.FETCH, 17, request)
-        told = [partition.current_leader.leader_epoch for topic in response.responses for partition in topic.partitions]
-        return max([leader_epoch, *told])
+        for partition in (partition for topic in response.responses for partition in topic.partitions):
+            self._leader_epoch = max(self._leader_epoch, partition.current_leader.leader_epoch)
+            if partition.records and self._log_end == (0, 0):
+                epoch, last_offset = _FIRST_BATCH.unpack_from(partition.records)
+                self._log_end = (last_offset + 1, epoch)
 
 
 def _context(protocol, key_store, authorities):
