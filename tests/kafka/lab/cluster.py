@@ -24,7 +24,7 @@ from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import Config
 from yakt.errors import RefusedError
 from yakt.kafka import apis
-from yakt.kafka.messages.replicas import MetadataRequest
+from yakt.kafka.messages.replicas import MetadataRequest, MetadataResponse
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
 from yakt.lab.dev.configs import for_brokers
@@ -114,16 +114,19 @@ class KafkaCluster:
         arguments = [word for word in words if "=" not in word]
         return await self.client.ask(spec.name, *arguments, timeout=WAIT_S, **keys)
 
-    def wait_until_brokers_know(self, *topics: str) -> None:
-        """Wait until each running broker has replayed the creation of these topics.
+    def wait_at_brokers(self, holds: Callable[[MetadataResponse], object]) -> None:
+        """Wait until `holds` is true for the metadata of each running broker.
 
-        A tool returns when the controller has answered, but a client may then ask any broker.
+        A command returns when the controller has committed its change, but a client may then ask any broker.
         """
         for broker in self.processes.brokers.values():
             if broker.state == "serving":
                 with Wire(broker.address) as wire:
-                    listing = partial(wire.ask, apis.METADATA, MetadataRequest(None), 12)
-                    eventually(listing, lambda found: {topic.name for topic in found.topics}.issuperset(topics))
+                    eventually(partial(wire.ask, apis.METADATA, MetadataRequest(None), 12), holds)
+
+    def wait_until_brokers_know(self, topic: str) -> None:
+        """Wait until each running broker has replayed the creation of the topic."""
+        self.wait_at_brokers(lambda metadata: any(listed.name == topic for listed in metadata.topics))
 
     def store_min_isr(self) -> None:
         """Store Kafka's default min ISR, unless the cluster has a value. The nodes need one before they enable ELR."""

@@ -107,7 +107,10 @@ def test_after_a_backup_alone_brokers_lead_again_and_a_restart_unfences_a_later_
     for node_id in NODES:
         cluster.kill(node_id)
     restore(cluster, [str(backup), "--backup-alone"], tmp_path)
+
+    # A producer that has learned of broker 12 would keep asking it for a producer id, which a stale broker cannot get.
     cluster.wait("BROKER SHOW 12", lambda rows: rows[0]["fenced"])
+    cluster.wait_at_brokers(lambda metadata: [broker.node_id for broker in metadata.brokers] == [11])
     records.produce("plain")
     assert "STALE_BROKER_EPOCH" in cluster.broker(12).log_path.read_text()
     cluster.kill(12)
