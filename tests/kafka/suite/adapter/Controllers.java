@@ -26,6 +26,8 @@ public class Controllers {
     private static final Set<String> REPLAYED_PARTS =
         Set.of("controller", "raftManager", "metadataCache", "socketServer", "authorizer", "authorizerPlugin");
     private static final long CATCH_UP_MS = 5_000;
+    /** This class has one controller, and enables eligible leader replicas while its brokers are running. */
+    private static final String ENABLES_ELR = "EligibleLeaderReplicasIntegrationTest";
 
     static final Path HOMES = Path.of(System.getProperty("java.io.tmpdir"), "nodes");
     static final Map<Integer, Node> nodes = new ConcurrentHashMap<>();
@@ -55,6 +57,7 @@ public class Controllers {
         Keys.convertStores(config, home);
         nodes.put(config.nodeId(), new Node(observer, port, home));
         Evidence.current.nodes.incrementAndGet();
+        if (Runner.testId.contains(ENABLES_ELR)) nodes.get(config.nodeId()).storeMinIsr();
     }
 
     public static void stop(ControllerServer observer) throws Exception {

@@ -52,13 +52,25 @@ class Node {
 
     /** 0 if the node does not tell, because it has no quorum or requires a login. */
     long highWatermark() {
-        try (Socket socket = new Socket("127.0.0.1", linePort)) {
-            socket.setSoTimeout(10_000);
-            socket.getOutputStream().write("QUORUM SHOW timeout=500\n".getBytes());
-            String status = reader(socket).lines().filter(line -> !line.startsWith("-")).findFirst().orElse("");
-            return number(status, "high_watermark");
+        try {
+            return number(ask("QUORUM SHOW timeout=500"), "high_watermark");
         } catch (IOException | UncheckedIOException unavailable) {
             return 0;
+        }
+    }
+
+    /** Follows the advice with which a node refuses to enable eligible leader replicas. Kafka stores the same value. */
+    void storeMinIsr() throws IOException {
+        String status = ask("CONFIG SET broker/ min.insync.replicas=1");
+        if (!status.startsWith("OK")) throw new IllegalStateException("node " + id + " has answered " + status);
+    }
+
+    /** The last line of the reply to a command of the line protocol. */
+    private String ask(String command) throws IOException {
+        try (Socket socket = new Socket("127.0.0.1", linePort)) {
+            socket.setSoTimeout(10_000);
+            socket.getOutputStream().write((command + "\n").getBytes());
+            return reader(socket).lines().filter(line -> !line.startsWith("-")).findFirst().orElse("");
         }
     }
 

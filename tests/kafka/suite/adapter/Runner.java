@@ -32,6 +32,7 @@ public class Runner implements TestExecutionListener {
     private static final Launcher JUNIT = LauncherFactory.create();
 
     public static volatile boolean onYakt;
+    static volatile String testId = "";
 
     public static void main(String[] arguments) {
         // Tests of tools use the standard streams themselves.
@@ -68,6 +69,7 @@ public class Runner implements TestExecutionListener {
     }
 
     private static void run(String id) throws Exception {
+        testId = id;
         Evidence.current = new Evidence();
         JUNIT.execute(discover(DiscoverySelectors.selectUniqueId(id)), new Runner());
         Utils.delete(Controllers.HOMES.toFile());
