@@ -36,7 +36,7 @@ _NO_COORDINATOR = (
 )
 
 
-def _at_coordinator(request):
+def at_coordinator(request):
     """Send a request until the group's coordinator has been elected and has loaded. librdkafka gives up sooner."""
     deadline = time.monotonic() + HANGS_S
     while True:
@@ -116,13 +116,13 @@ class Tenants:
     def commit(self, name, offset):
         with self._consumer(name) as consumer:
             offsets = [TopicPartition(name, one, offset) for one in PARTITIONS]
-            _at_coordinator(lambda: consumer.commit(offsets=offsets, asynchronous=False))
+            at_coordinator(lambda: consumer.commit(offsets=offsets, asynchronous=False))
 
     def check(self, name, committed):
         """Assert that the tenant can log in, has all its records and this committed offset, and no further rights."""
         with self._consumer(name) as consumer:
             partitions = [TopicPartition(name, one, OFFSET_BEGINNING) for one in PARTITIONS]
-            offsets = _at_coordinator(lambda: consumer.committed(partitions, HANGS_S))
+            offsets = at_coordinator(lambda: consumer.committed(partitions, HANGS_S))
             assert {one.offset for one in offsets} == {committed}
             consumer.assign(partitions)
             read = [[] for _ in PARTITIONS]

@@ -12,6 +12,7 @@ from tests.kafka.lab.cluster import WAIT_S
 from tests.kafka.lab.delayed_commit import CommitDelay
 from tests.kafka.lab.records import Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, BETWEEN, NEWEST, OLDEST, OLDEST_AND_NEWEST
+from tests.kafka.lab.secured_clients import at_coordinator
 from tests.kafka.lab.short_files import ShortFiles
 from tests.kafka.lab.streams import JavaClients
 from tests.support.checking import check
@@ -54,7 +55,7 @@ def commit_offset(cluster, topic):
     cluster.wait_until_brokers_know(topic)  # A coordinator refuses the offsets of a topic that it does not know.
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "readers", "log_level": 0})
     with closing(consumer):
-        consumer.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)
+        at_coordinator(lambda: consumer.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False))
         assert consumer.committed([TopicPartition(topic, 0)], WAIT_S)[0].offset == 1
 
 
