@@ -168,6 +168,7 @@ def test_an_upgrade_from_chart_0_2_keeps_names_volumes_and_the_id(
         plane.do("DELETE", f"/apis/apps/v1/namespaces/{namespace}/statefulsets/prod-yakt")
         before = state()
         values[alias]["volume"] = {"size": "10Gi"}
+        values["west"] = SECURE
         helm(plane.home, *words, values=values, chart=charts[2])
         assert before.items() <= state().items()
         assert [one["metadata"]["name"] for one in listed("statefulsets", "apis/apps")] == ["prod-west", "prod-yakt"]
