@@ -40,6 +40,13 @@ def test_the_comments_of_a_jaas_file_may_be_in_another_encoding(file):
     assert login_of(PLAIN).password.endswith("grün")
 
 
+def test_a_password_in_another_encoding_is_refused_even_after_a_comment(file):
+    text = 'KafkaClient { a.PlainLoginModule required username=a\n/* new */ password="Grüße"; };'
+    file.write_bytes(text.encode("latin-1"))
+    with pytest.raises(ValueError, match=r"is not in UTF-8 \(line 2\)"):
+        login_of(PLAIN)
+
+
 @pytest.mark.parametrize("form", ["{}", "={}", "file://{}", "'{}'"])
 def test_the_client_section_gives_the_module_of_the_mechanism(file, monkeypatch, form):
     monkeypatch.setenv("KAFKA_OPTS", f"-Xmx1g -Djava.security.auth.login.config={form.format(file)} -Dsecret=pw")
