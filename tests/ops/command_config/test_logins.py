@@ -40,8 +40,9 @@ def test_the_comments_of_a_jaas_file_may_be_in_another_encoding(file):
     assert login_of(PLAIN).password.endswith("grün")
 
 
-def test_a_password_in_another_encoding_is_refused_even_after_a_comment(file):
-    text = 'KafkaClient { a.PlainLoginModule required username=a\n/* new */ password="Grüße"; };'
+@pytest.mark.parametrize("comment", ["\n/* new */", " /* new\n * one */", " /* new\n */"])
+def test_a_password_in_another_encoding_is_refused_even_after_a_comment(file, comment):
+    text = f'KafkaClient {{ a.PlainLoginModule required username=a{comment} password="Grüße"; }};'
     file.write_bytes(text.encode("latin-1"))
     with pytest.raises(ValueError, match=r"is not in UTF-8 \(line 2\)"):
         login_of(PLAIN)
