@@ -300,6 +300,27 @@ def test_s9_a_voter_in_an_earlier_epoch_is_counted_for_a_commit(cluster: Cluster
         cluster.commit(1, 1)
 
 
+def move_to_another_lineage(cluster: Cluster, node: int) -> None:
+    """The node leaves with an empty disk, and then stores a record that equals the first one of this lineage."""
+    cluster.checker.left(cluster[node], now=0.0)
+    cluster[node].disk.quorum_state = SavedElection(Epoch(1), None, None)
+    cluster[node].append(batch(0, 1, leader=1))
+
+
+def test_s9_a_record_that_a_disk_has_stored_in_another_lineage_is_counted(cluster: Cluster) -> None:
+    move_to_another_lineage(cluster, 2)
+    cluster.elect(1, 1, on=(1,))
+    with caught("S9 "):
+        cluster.commit(1, 1)
+
+
+def test_a_new_disk_is_a_first_voter_if_the_old_one_has_records_only_of_another_lineage(cluster: Cluster) -> None:
+    move_to_another_lineage(cluster, 2)
+    cluster[2].disk, cluster[2].disks = SimulatedDisk(), 10
+    cluster.checker.joined(cluster[2])
+    assert cluster.checker.voters_of(cluster[1].disk) == {key(1), cluster[2].key, key(3)}
+
+
 def test_s9_a_follower_commits_before_any_leader(cluster: Cluster) -> None:
     cluster.elect(1, 1)
     cluster[2].role = "follower"

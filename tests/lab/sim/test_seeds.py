@@ -72,6 +72,10 @@ def test_empty_voters_that_are_cut_off_from_the_restored_node_go_on_when_it_is_b
     assert not outcome.check, outcome.message
 
 
+def test_a_restored_node_commits_with_new_disks_after_the_old_ones_have_followed_a_second_restore() -> None:
+    check(365, 1, "fast")
+
+
 def test_an_only_voter_that_loses_its_disk_before_its_first_record_may_repeat_an_epoch() -> None:
     outcome = replay_mixed_faults(1000015763)
     assert not outcome.check, outcome.message

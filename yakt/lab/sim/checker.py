@@ -195,6 +195,9 @@ class Checker:
         """This lineage is about to lose a node's disk."""
         del self.nodes[node.id]
         self._lost_at[node.key] = now
+        if not node.disk.end_offset:
+            # An empty disk can go on in another lineage. What it stores there must not count here.
+            self._disks[node.key] = node.disk.copy()
 
     def disk_rolled_back(self, node: CheckedNode) -> None:
         """A node has an earlier copy of its disk, and cannot know what it has promised since."""
