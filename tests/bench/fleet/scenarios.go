@@ -15,18 +15,22 @@ const (
 
 // scenarios lets a large cluster go through four events, one after another, and reports on each.
 //
-// In the first, all brokers connect with empty disks. They are still in their sessions, unless fencedStart is set: then
-// they also register, and every partition gets a leader and its ISR again, which takes several times as long.
+// In the first, all brokers connect and download the log. They are still in their sessions, so they have the records from
+// before their registration: YAKt takes a process with an empty log and the id of a running broker for a copy.
+// If fencedStart is set, they have empty disks instead. Then they also register, and every partition gets a leader and
+// its ISR again, which takes several times as long.
 func scenarios(q *quorum, brokerCount, partitions int, fencedStart, onlyStart bool) {
-	empty := q.describe()
-	empty.highWatermark = 0
-	all := newFleet(q, firstBroker, brokerCount+1, empty)
+	start := q.describe()
+	if fencedStart {
+		start.highWatermark = 0
+	}
+	all := newFleet(q, firstBroker, brokerCount+1, start)
 	brokers, victim := all[:brokerCount], all[brokerCount:]
 	w := watch(q, all)
 	log := w.log
 
 	brokers.start(false, *patience)
-	c := q.connect(empty.leader)
+	c := q.connect(start.leader)
 	for first, topics := 0, partitions/partitionsOfTopic; first < topics; first += topicsAtOnce {
 		q.createTopics(c, "topic", first, min(topicsAtOnce, topics-first), partitionsOfTopic, racks)
 	}
