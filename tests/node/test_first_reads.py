@@ -6,7 +6,7 @@ from tests.kafka.harness import Quorum
 from tests.node.cluster import Cluster, parse
 
 
-async def test_a_new_node_never_lists_a_metadata_version_of_0():
+async def test_a_new_node_never_lists_a_metadata_version_of_0(autojump_clock):
     node_ids = (1, 2, 3)
     answers = {"FEATURE LIST": [], "FEATURE LIST read=local": []}
     asked = []
