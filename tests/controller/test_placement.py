@@ -86,6 +86,67 @@ def test_leaders_and_replicas_are_spread_evenly() -> None:
     assert max(every.values()) - min(every.values()) <= 8
 
 
+def drawn_layout(chance: random.Random) -> list[Broker]:
+    """One to five racks of one to eight brokers. One rack may be that of brokers without a rack."""
+    names = chance.sample([None, "a", "b", "c", "d"], chance.randint(1, 5))
+    racks = [name for name in names for _ in range(chance.randint(1, 8))]
+    chance.shuffle(racks)
+    share_fenced = chance.choice([0, 0.25])
+    return [Broker(number, rack, number > 0 and chance.random() < share_fenced) for number, rack in enumerate(racks)]
+
+
+def spread(counts: Counter[int], brokers: list[Broker]) -> int:
+    return max(counts[broker.id] for broker in brokers) - min(counts[broker.id] for broker in brokers)
+
+
+@pytest.mark.parametrize("racks", range(1, 7))
+@pytest.mark.parametrize("size", range(1, 7))
+def test_with_equal_racks_every_broker_leads_once_in_each_round_and_has_as_many_replicas(racks: int, size: int) -> None:
+    brokers = [Broker(number, f"r{number % racks}", False) for number in range(racks * size)]
+    replication = min(3, len(brokers))
+    for seed in range(5):
+        placed = place(Racks(brokers), 3 * len(brokers), replication, random.Random(seed).random)
+        for start in range(0, len(placed), len(brokers)):
+            one_round = placed[start : start + len(brokers)]
+            assert sorted(replicas[0] for replicas in one_round) == [broker.id for broker in brokers]
+            every = Counter(broker_id for replicas in one_round for broker_id in replicas)
+            assert every == {broker.id: replication for broker in brokers}
+
+
+def test_the_brokers_of_a_rack_share_its_leaders_and_replicas_evenly_in_any_layout() -> None:
+    """Racks get equal shares whatever their sizes, as in Kafka. A rack without unfenced brokers passes its turn on.
+
+    Followers are less even than leaders, because a rack has none in some partitions.
+    """
+    for seed in range(500):
+        chance = random.Random(seed)
+        brokers = drawn_layout(chance)
+        unfenced = [broker for broker in brokers if not broker.fenced]
+        partitions = chance.randint(1, len(unfenced))
+        placed = place(Racks(brokers), partitions, chance.randint(1, min(3, len(brokers))), chance.random)
+
+        leaders = Counter(replicas[0] for replicas in placed)
+        every = Counter(broker_id for replicas in placed for broker_id in replicas)
+        leading_racks = {broker.rack for broker in unfenced}
+        are_turns_passed_on = leading_racks != {broker.rack for broker in brokers}
+        for rack in leading_racks:
+            members = [broker for broker in unfenced if broker.rack == rack]
+            assert spread(leaders, members) <= 1 + are_turns_passed_on, (seed, rack)
+            assert spread(every, members) <= 3, (seed, rack)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_nine_brokers_in_three_racks_all_lead_in_each_topic_and_in_added_partitions(seed: int) -> None:
+    cluster = Cluster(seed=seed)
+    for broker_id in range(1, 10):
+        cluster.broker(broker_id, rack="abc"[broker_id % 3])
+    for name in ("t", "u", "v"):
+        _, *created = cluster.records_of(c.CreateTopic(name, 9, 3))
+        added = cluster.records_of(c.AddPartitions(name, 18))
+        for records in (created, added):
+            assert sorted(record.leader for record in records) == list(range(1, 10))
+
+
 def test_the_fenced_are_last() -> None:
     brokers = [Broker(1, None, True), Broker(2, None, False), Broker(3, None, False)]
     for replicas in place(Racks(brokers), 10, 3, random.Random(1).random):
