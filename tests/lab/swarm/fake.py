@@ -108,9 +108,9 @@ class SimulatedSwarm:
         assert parsed is not None
         asked = parsed.request
         assert isinstance(asked, Request), f"{line}: {asked}"
-        if isinstance(asked.command, ListPartitions):
-            return answer(self.cluster.image, asked.command)
         try:
+            if isinstance(asked.command, ListPartitions):
+                return answer(self.cluster.image, asked.command)
             return Answer(self.cluster.do(asked.command))
         except RefusedError as refusal:
             return refusal

@@ -193,6 +193,49 @@ def test_topics_of_an_earlier_swarm_are_taken_over() -> None:
     assert second.machine.topics.failure == ""
 
 
+def leave(swarm: SimulatedSwarm) -> list[str]:
+    """The topics that are left when the swarm is gone."""
+    swarm.step(LeaveOrdered())
+    swarm.until(Stage.GONE)
+    return sorted(row.name for row in swarm.cluster.image.topics.rows())
+
+
+@pytest.mark.parametrize("partitions", [0, 1, 1000])
+@pytest.mark.parametrize("stage", [Stage.STARTING, Stage.READY])
+def test_a_swarm_neither_enlarges_nor_deletes_a_topic_of_somebody_else(stage: Stage, partitions: int) -> None:
+    cluster = Cluster()
+    cluster.broker(11)
+    cluster.do(c.CreateTopic("t-2", partitions=partitions))
+    swarm = SimulatedSwarm(cluster=cluster, partitions=1003)
+    swarm.until(stage)
+    if stage is Stage.READY:
+        assert "the topic t-2 exists" in swarm.machine.topics.failure
+    assert leave(swarm) == ["t-2"]
+    assert cluster.image.topics.get("t-2").partitions == partitions  # type: ignore[union-attr]
+
+
+def test_a_swarm_does_not_delete_a_topic_that_has_replaced_its_own() -> None:
+    swarm = ready()
+    swarm.cluster.do(c.DeleteTopic("t-1"))
+    swarm.cluster.do(c.CreateTopic("t-1", replication=3))
+    swarm.run(1)
+    assert leave(swarm) == ["t-1"]
+
+
+def test_a_swarm_deletes_its_topic_although_that_has_moved_to_other_brokers() -> None:
+    swarm = ready()
+    swarm.cluster.broker(11)
+    swarm.cluster.do(c.ReassignPartition("t-1", 0, (11,)))
+    assert leave(swarm) == []
+
+
+def test_a_swarm_deletes_its_topics_although_the_answers_to_their_creation_were_lost() -> None:
+    swarm = SimulatedSwarm(loses=lambda request: request.line.startswith("TOPIC CREATE"))
+    while not swarm.partitions():
+        swarm.run(0.1)
+    assert leave(swarm) == []
+
+
 def test_a_topic_with_more_partitions_than_one_line_holds() -> None:
     swarm = ready(topics=1, partitions=1030)
     assert [row.partition for row in swarm.partitions()] == list(range(1030))

@@ -154,6 +154,21 @@ async def test_a_new_leader_fences_no_healthy_broker(swarms: Swarms) -> None:
 
 
 @pytest.mark.slow
+async def test_a_swarm_does_not_start_if_somebody_else_has_one_of_its_topics(swarms: Swarms) -> None:
+    await swarms.client.ask("BROKER REGISTER", 11, host="b", port=9092, session=3_600_000, alive=True)
+    await swarms.client.ask("TOPIC CREATE", "orders-2")
+    words = [*YAKT, "swarm", "3", "--topics", "2", "--name", "orders"]
+    refused = await trio.run_process(words, capture_stdout=True, capture_stderr=True, check=False)
+    assert refused.returncode == 1
+    assert b"the topic orders-2 exists, and is not on this swarm's brokers; use another --name" in refused.stderr
+    assert len((await swarms.client.ask("BROKER LIST")).rows) == 1
+
+    async with swarms.running("3", "--topics", "1", "--name", "orders"):
+        await swarms.order("wait", "orders")
+    assert [row.pairs["name"] for row in (await swarms.client.ask("TOPIC LIST")).rows] == ["orders-2"]
+
+
+@pytest.mark.slow
 async def test_two_swarms_and_one_that_stays_registered(swarms: Swarms, capsys: pytest.CaptureFixture[str]) -> None:
     async def run(*words: str) -> tuple[int, str]:
         status = await trio.to_thread.run_sync(cli.main, ["swarm", *words])  # as from another terminal

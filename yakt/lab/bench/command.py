@@ -3,6 +3,7 @@
 import argparse
 import json
 import os
+import secrets
 import signal
 import tempfile
 from collections.abc import Sequence
@@ -89,7 +90,8 @@ def run(arguments: argparse.Namespace) -> int:
         seconds = loop.SECONDS if arguments.seconds is None else arguments.seconds
         return loop.run(kinds, shapes, seconds, check=arguments.check, as_json=arguments.json)
     seconds = 3.0 if arguments.seconds is None else arguments.seconds
-    name = f"bench-{os.getpid()}"
+    # The cleanup deletes topics by their names, so nobody else may have those. Containers share process ids.
+    name = f"bench-{secrets.token_hex(4)}"
     _choose_credentials(ConnectionOptions.from_arguments(vars(arguments)))
     if arguments.server:
         addresses = _parse_servers(arguments.server)

@@ -75,10 +75,16 @@ class PartitionListing:
 
 @attrs.frozen
 class TopicChange:
-    """Topics are created or deleted: this request creates or deletes so many partitions."""
+    """A request about one of the swarm's topics, which creates or deletes so many partitions.
 
+    The step `inspect` finds out whose an existing topic is.
+    """
+
+    topic: str
+    step: Literal["create", "inspect", "enlarge", "delete"]
     partitions: int
     is_removal: bool = False
+    """Whether the swarm was leaving when it made the request."""
 
 
 Purpose: TypeAlias = BrokerStep | WantedIsr | PartitionListing | TopicChange
