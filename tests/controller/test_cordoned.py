@@ -71,7 +71,7 @@ def test_brokers_without_a_free_directory_get_no_new_replicas(cluster: Cluster) 
     cluster.do(c.HeartbeatBroker(11, cordoned=(D1,)))
     cluster.do(c.CreateTopic("both", 4, 2))
     cluster.do(c.HeartbeatBroker(11, cordoned=(D1, D2)))
-    cluster.do(c.CreateTopic("one", 4))
+    cluster.do(c.CreateTopic("one", 4, 1))
     assert {row.replicas for row in cluster.image.partitions.of_broker(12) if row.topic == "one"} == {(12,)}
     with pytest.raises(RefusedError, match="all log directories of broker 11 are cordoned") as refused:
         cluster.do(c.CreateTopic("two", 1, 2))

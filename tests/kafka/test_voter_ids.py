@@ -84,7 +84,7 @@ async def test_the_broker_is_served_and_shown_as_a_broker(broker_id):
     async with dynamic_quorum() as nodes:
         heartbeat = await join(nodes, broker_id)
         assert (heartbeat.error_code, heartbeat.is_fenced) == (0, False)
-        assert not isinstance(await ask(nodes, "TOPIC CREATE orders"), RefusedError)
+        assert not isinstance(await ask(nodes, "TOPIC CREATE orders replication=1"), RefusedError)
         await fetch_as(nodes, broker_id)
         shown = await ask(nodes, "QUORUM SHOW")
     assert "hint" not in shown.pairs

@@ -42,7 +42,10 @@ def kafka_message(refused: RefusedError, messages: Mapping[str, str] = NO_MESSAG
             else f"The target replication factor of {asked} cannot be reached because only {registered} broker(s) are "
             "registered."
         )
-        return f"Unable to replicate the partition {asked} time(s): {why}"
+        kafkas_words = f"Unable to replicate the partition {asked} time(s): {why}"
+
+        # Kafka's controllers would have created this topic, so their words alone do not lead to the remedy.
+        return f"{kafkas_words} In YAKt, {refused.message}." if "setting" in details else kafkas_words
     if refused.code == "NOT_LEADER" and details.get("leader") is None:
         return "No controller appears to be active."
     if refused.code == "INVALID_UPDATE_VERSION" and FENCED_BROKER_ADVICE in refused.message:

@@ -301,7 +301,7 @@ def test_fewer_than_three_brokers_get_factors_that_work_and_a_warning(count, cap
     assert ("topics get one replica" if count == 1 else "stop while either broker is down") in warnings
     assert "With one node" in warnings
     settings = controller_settings(config_of(Path("cluster/n1/node.toml")))
-    assert (settings.default_replication, settings.first_min_isr) == (None if count == 1 else 2, 2)
+    assert (settings.default_replication, settings.first_min_isr) == (count, 2)
     broker = properties("cluster/b1/server.properties")
     assert (
         broker["offsets.topic.replication.factor"] == broker["transaction.state.log.replication.factor"] == f"{count}"
