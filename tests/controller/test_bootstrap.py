@@ -9,11 +9,15 @@ import pytest
 from tests.controller.cluster import DEFAULTS, SETTINGS, Cluster
 from tests.controller.features import OURS, controller, kafka_broker
 from tests.controller.typed_lines import run
+from tests.lab.swarm.fake import SimulatedSwarm
 from tests.node.cluster import Cluster as Nodes
 from tests.node.cluster import parse
 from tests.storage.fake_files import PowerCut
 from yakt.controller.bootstrap import plan_bootstrap
 from yakt.errors import RefusedError
+from yakt.lab.bench.workloads import Brokers, TopicCreate
+from yakt.lab.swarm.machine import LeaveOrdered, Stage
+from yakt.metadata import commands as c
 from yakt.metadata.features import ELR_VERSION, KRAFT_VERSION, METADATA_VERSION
 from yakt.metadata.kafka_releases import NEWEST_RELEASE, parse_release
 from yakt.metadata.records import FeatureLevelRecord, NoOpRecord, UserScramCredentialRecord
@@ -35,11 +39,11 @@ def state_of(image):
 @pytest.mark.parametrize(
     ("release", "setting", "stored"),
     [
-        (None, 2, None), ("3.9", 1, None), ("3.9", 2, "2"), ("4.4", 1, "1"), ("4.4", 2, "2"), ("4.4", 3, "3"),
-        (None, None, None), ("3.9", None, "2"), ("4.4", None, "2"),
+        (None, 2, "2"), ("3.9", 1, None), ("3.9", 2, "2"), ("4.4", 1, "1"), ("4.4", 2, "2"), ("4.4", 3, "3"),
+        (None, 1, None), (None, None, "2"), ("3.9", None, "2"), ("4.4", None, "2"),
     ],
 )  # fmt: skip
-def test_with_chosen_levels_a_min_isr_is_written_unless_it_is_1_and_elr_is_off(release, setting, stored):
+def test_the_first_records_store_min_isr_unless_it_is_1_and_elr_is_off(release, setting, stored):
     assert state_of(Cluster(settings(release, setting)).follower) == (parse_release(release or "3.9").levels, stored)
     assert bool(plan_bootstrap(settings(release, setting)).warnings) == (stored == "1")
 
@@ -208,8 +212,10 @@ def with_broker(cluster):
     start_broker(cluster, 12, "4.4")
 
 
-def with_unregistered_broker(cluster):
+def with_topic_of_unregistered_broker(cluster):
     with_broker(cluster)
+    cluster.do(c.HeartbeatBroker(12))
+    cluster.topic("t", [12])
     run(cluster, "BROKER UNREGISTER 12")
 
 
@@ -218,7 +224,7 @@ def with_topic(cluster):
     cluster.topic("t", [12])
 
 
-@pytest.mark.parametrize("use", [with_broker, with_unregistered_broker, with_topic])
+@pytest.mark.parametrize("use", [with_broker, with_topic_of_unregistered_broker, with_topic])
 def test_a_cluster_that_was_in_use_keeps_its_levels_and_its_min_isr(use):
     """It may have been upgraded, migrated or restored, and levels cannot be lowered again."""
     cluster = Cluster(SETTINGS)
@@ -228,6 +234,58 @@ def test_a_cluster_that_was_in_use_keeps_its_levels_and_its_min_isr(use):
     cluster.follower = cluster.reload()
     cluster.lead()
     start_broker(cluster, 11, "4.4")
+    assert state_of(cluster.image) == (levels_of("3.9"), None)
+
+
+def after_swarm(cluster):
+    swarm = SimulatedSwarm(cluster=cluster)
+    swarm.until(Stage.READY)
+    swarm.step(LeaveOrdered())
+    swarm.until(Stage.GONE)
+
+
+def after_benchmark(cluster):
+    def ask(line):
+        return " ".join(["OK", *(f"{key}={value}" for key, value in cluster.do(parse(line).command).items())])
+
+    brokers = Brokers(1001)
+    brokers.register(ask)
+    topics = TopicCreate("bench")
+    for line in (*topics.lines(2).splitlines(), *topics.cleanup(), *brokers.cleanup()):
+        ask(line.decode().strip())
+
+
+def after_broker_has_left(cluster):
+    kafka_broker(cluster, 12, {METADATA_VERSION: (1, 21), KRAFT_VERSION: (0, 1)})
+    run(cluster, "BROKER UNREGISTER 12")
+
+
+@pytest.mark.parametrize("trial", [after_swarm, after_benchmark, after_broker_has_left])
+@pytest.mark.parametrize("first_settings", [DEFAULTS, SETTINGS], ids=["with min ISR", "without, as 0.16.0 started"])
+def test_a_finished_trial_does_not_cancel_the_defaults_of_a_new_cluster(trial, first_settings):
+    cluster = Cluster(first_settings)
+    trial(cluster)
+    cluster.settings = DEFAULTS
+    cluster.lead()
+    start_broker(cluster, 11, "4.4")
+    assert state_of(cluster.image) == (levels_of("4.4"), "2")
+
+
+def test_a_topic_on_a_made_up_broker_cancels_the_levels_but_not_the_min_isr():
+    cluster = Cluster(DEFAULTS)
+    with_topic(cluster)
+    start_broker(cluster, 11, "4.4")
+    assert state_of(cluster.image) == (levels_of("3.9"), "2")
+
+
+def test_settings_keep_the_levels_and_the_brokers_min_isr_of_a_migrated_cluster_that_is_empty():
+    """Without topics and registered brokers, such a cluster counts as new."""
+    cluster = Cluster(SETTINGS)
+    after_broker_has_left(cluster)
+    cluster.settings = attrs.evolve(DEFAULTS, release=parse_release("3.9"), min_insync_replicas=1)
+    cluster.lead()
+    start_broker(cluster, 11, "4.4")
+    start_broker(cluster, 12, "3.9")
     assert state_of(cluster.image) == (levels_of("3.9"), None)
 
 

@@ -29,7 +29,7 @@ async def fill(client: Client) -> None:
 
 @pytest.fixture
 async def client(nursery: trio.Nursery, autojump_clock: trio.testing.MockClock) -> Client:
-    [node] = Cluster(size=1, trio_clock=True).up()
+    [node] = Cluster(size=1, trio_clock=True, settings={"min_insync_replicas": 1}).up()
     client = make_client(node, nursery)
     await fill(client)
     return client

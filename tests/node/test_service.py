@@ -114,13 +114,14 @@ async def test_quorum_show_without_a_leader_has_what_this_node_knows(alone: Clie
 
 async def test_log_shows_records_and_who_sent_their_commands(client: Client) -> None:
     await client.text('CONFIG SET client-metrics/a metrics=1 by=me reason="just so"')
-    reply = await client.text("LOG from=0 limit=3")
+    reply = await client.text("LOG from=0 limit=4")
     lines = reply.splitlines()
     assert "kind=LeaderChangeMessage" in lines[0]
     assert "kind=FeatureLevelRecord" in lines[1]
-    assert "kind=ConfigRecord" in lines[2]
-    assert 'by=me reason="just so"' in lines[2]
-    assert lines[3].startswith("OK count=3")
+    assert "min.insync.replicas" in lines[2]
+    assert "kind=ConfigRecord" in lines[3]
+    assert 'by=me reason="just so"' in lines[3]
+    assert lines[4].startswith("OK count=4")
     assert (await client.text("LOG from=2")).count("- record") >= 1
 
 
@@ -167,7 +168,8 @@ async def first_events(watch: AsyncIterator[WatchEvent], count: int) -> list[Wat
 async def test_a_watch_from_a_past_offset_has_each_change_once(client: Client) -> None:
     for n in range(3):
         await client.ask(f"CONFIG SET client-metrics/a metrics={n}")
-    events = await first_events(client.service.watch(0, "config", None), 3)
+    min_isr, *events = await first_events(client.service.watch(0, "config", None), 4)
+    assert min_isr.pairs["key"] == "min.insync.replicas"
     assert [event.pairs["value"] for event in events] == ["0", "1", "2"]
     assert [event.offset for event in events] == sorted({event.offset for event in events})
     again = await first_events(client.service.watch(events[1].offset, "config", None), 2)
@@ -241,8 +243,8 @@ async def test_a_watch_from_before_a_restart_is_read_from_the_log(
     cluster.kill(node)
     node.boot()
     again = make_client(node, nursery)
-    assert node.driver.loader.image.recent_changes.start_offset > 2
-    events = await first_events(again.service.watch(2, "config", None), 6)
+    assert node.driver.loader.image.recent_changes.start_offset > 3
+    events = await first_events(again.service.watch(3, "config", None), 6)
     assert [event.pairs["value"] for event in events] == ["0", "1", "2", "3", "4", "5"]
 
 

@@ -152,7 +152,10 @@ async def test_the_history_of_a_broker_has_its_configs(client: Client) -> None:
         "broker 1 was unregistered",
         "broker 1 registered at again:1, and is fenced until its first heartbeat",
     ]
-    assert await say(client, "HISTORY broker/") == ["message.max.bytes of all brokers is now 8"]
+    assert await say(client, "HISTORY broker/") == [
+        "min.insync.replicas of all brokers is now 2",
+        "message.max.bytes of all brokers is now 8",
+    ]
     assert await say(client, "HISTORY group/g") == []
     assert (await refused(client, "HISTORY broker/7")).code == "UNKNOWN_BROKER"
     assert (await refused(client, "HISTORY topic/none")).code == "UNKNOWN_TOPIC"
@@ -324,7 +327,7 @@ async def test_a_watch_from_an_old_offset_reads_the_log_in_parts(
     await answer(client, "SNAPSHOT CREATE wait=true")
     client = await restarted(client, nursery)
     listen = client.service.watch
-    async with aclosing(listen(2, "config", None)) as one, aclosing(listen(9, "config", None)) as other:
+    async with aclosing(listen(3, "config", None)) as one, aclosing(listen(9, "config", None)) as other:
         values = [(await anext(one)).pairs["value"]]
         others = [(await anext(other)).offset]
         for _ in range(19):

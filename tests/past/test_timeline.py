@@ -27,8 +27,8 @@ async def test_each_change_is_in_its_span(
     before_last = client.service.applied_end_offset
     await client.text("CONFIG SET group/g consumer.session.timeout.ms=46000")
     found: Any = await client.ask("TIMELINE parts=3")
-    # The first span also has the config and the record of metadata.version.
-    assert [(row.pairs["changes"], row.pairs["brokers"]) for row in found.rows] == [(22, 20), (0, 0), (1, 0)]
+    # The first span also has the config, and the first records: metadata.version and min ISR.
+    assert [(row.pairs["changes"], row.pairs["brokers"]) for row in found.rows] == [(23, 20), (0, 0), (1, 0)]
     assert [row.pairs["offset"] for row in found.rows] == [registered, registered, found.pairs["offset"]]
     assert found.pairs["before_last"] == before_last
     assert "count=0" in await client.text("TIMELINE at=0")

@@ -62,7 +62,7 @@ def test_an_unusable_checkpoint_is_named_and_no_part_of_it_is_taken(tmp_path):
     for content in (*cut, whole.replace(b"ann", b"bob"), invalid, checkpoint(LEVEL, *[ANN] * 10_000)):
         file.write_bytes(content)
         bootstrap = read_bootstrap(config)
-        assert bootstrap.records == [FeatureLevelRecord(METADATA_VERSION, 21)]
+        assert bootstrap.records == [FeatureLevelRecord(METADATA_VERSION, 21), MIN_ISR]
         assert bootstrap.warnings[0].startswith(f"{file}: ")
     file.write_bytes(whole)
     assert first_records(config) == [LEVEL, MIN_ISR, ANN]

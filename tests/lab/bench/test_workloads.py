@@ -34,13 +34,14 @@ def commit(cluster: InProcessCluster, lines: bytes) -> list[bytes]:
 
 def test_each_config_is_set_on_a_new_resource_and_deleted_by_the_cleanup(cluster: InProcessCluster) -> None:
     workload = ConfigSet("x")
+    configs = cluster.leader.driver.loader.image.configs
+    assert len(configs) == 1, "the cluster's min ISR"
     assert all(
         reply.startswith(b"OK") for reply in commit(cluster, workload.lines(3)) + commit(cluster, workload.lines(2))
     )
-    configs = cluster.leader.driver.loader.image.configs
-    assert len(configs) == 5
+    assert len(configs) == 6
     commit(cluster, b"".join(workload.cleanup()))
-    assert len(configs) == 0
+    assert len(configs) == 1
 
 
 def test_each_topic_is_new_and_deleted_by_the_cleanup(cluster: InProcessCluster, epochs: dict[int, int]) -> None:

@@ -64,7 +64,7 @@ def test_a_follower_names_the_leader() -> None:
     lines = write(follower)
     assert lines[0] == "A write sent here now would be forwarded to the leader, and would commit if a majority follows."
     assert lines[1].startswith(f"Node {leader.id} (127.0.0.1:{7200 + leader.id}) is the active controller in epoch 1. ")
-    assert lines[2] == f"This node, {follower.id}, has applied all committed records: those below offset 2."
+    assert lines[2] == f"This node, {follower.id}, has applied all committed records: those below offset 3."
     cluster.troubles[leader.id] = "no route to host"
     lines = write(follower)
     assert lines[0].startswith("A write sent here now would have to wait: this node has no connection to the leader")

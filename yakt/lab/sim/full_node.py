@@ -36,6 +36,7 @@ from yakt.metadata.records import (
     RegisterControllerRecord,
 )
 from yakt.metadata.request import Origin, Request
+from yakt.metadata.rows import CLIENT_METRICS_CONFIG
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.replica.decision_faults import DecisionFaults
 from yakt.node.replica.driver import Driver
@@ -120,7 +121,7 @@ def writes_of(batch: RecordBatch) -> Sequence[WriteId | None]:
 
 
 def _write_of(record: Record) -> WriteId | None:
-    if isinstance(record, ConfigRecord):
+    if isinstance(record, ConfigRecord) and record.resource_type == CLIENT_METRICS_CONFIG:
         return int(record.resource_name[1:]), int(record.value or 0)
     if isinstance(record, AccessControlEntryRecord) and record.resource_name.startswith(LARGE_PREFIX):
         return 0, int(record.resource_name.removeprefix(LARGE_PREFIX))
