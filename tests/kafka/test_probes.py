@@ -61,6 +61,7 @@ DIFFERENCES: dict[str, str] = {
     "fetchsnapshot-partition-1": SNAPSHOT_ERRORS,
     "fetchsnapshot-unknown": SNAPSHOT_ERRORS,
     "incrementalalterconfigs-controller-node": "YAKt has no node with the id 3000",
+    "incrementalalterconfigs-null-value": "these releases of Kafka delete the config, which is a bug (KAFKA-21785)",
     "registration-v0": OLD,
     "registration-v1": OLD,
     "registration-v2": OLD,
