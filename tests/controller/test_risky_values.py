@@ -3,6 +3,7 @@
 import pytest
 
 from tests.controller.cluster import Cluster
+from tests.controller.lines import send
 from tests.node.cluster import parse
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
@@ -10,6 +11,7 @@ from yakt.metadata.entities import Entity
 from yakt.metadata.records import ConfigRecord
 
 STUCK = "even if you delete the config"
+OVERRIDE = "override-policy=true"
 LOWER = "may not fit into a lower"
 
 
@@ -22,14 +24,14 @@ def cluster():
 
 
 def last_warning(cluster, lines):
-    return [cluster.do(parse(line).command) for line in lines.split("; ")][-1].get("warning", "")
+    return [send(cluster, line) for line in lines.split("; ")][-1].get("warning", "")
 
 
 @pytest.mark.parametrize(
     ("lines", "words"),
     [
-        ('CONFIG SET broker/ metric.reporters="org.apache.kafka.common.metrics.JmxReporter,a.B"', STUCK),
-        ("CONFIG SET broker/7 listener.name.a.principal.builder.class=a.B", STUCK),
+        ('CONFIG SET broker/ metric.reporters="org.apache.kafka.common.metrics.JmxReporter,a.B" ' + OVERRIDE, STUCK),
+        (f"CONFIG SET broker/7 listener.name.a.principal.builder.class=a.B {OVERRIDE}", STUCK),
         ('CONFIG SET broker/ max.connections.per.ip.overrides="10.0.0.1:5,host.example:1"', STUCK),
         ('CONFIG SET broker/7 max.connections.per.ip.overrides="fe80::1%nic9:5"', STUCK),
         ("CONFIG SET broker/ log.cleaner.dedupe.buffer.size=2000000000", STUCK),

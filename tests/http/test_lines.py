@@ -42,3 +42,9 @@ async def test_a_topic_without_partitions_is_refused_as_at_the_line_port(counts:
     posted = [piece async for piece in lines.answer(cast(Any, None), lines.read(line.encode()), Origin())]
     assert b"".join(posted).decode() == typed
     assert '"code":"INVALID_' in typed
+
+
+def test_neither_null_nor_a_pool_that_a_broker_cannot_start_with_is_stored(nodes):
+    node = nodes[0]
+    refused = node.lines("CONFIG SET broker/ num.replica.fetchers=4", "CONFIG SET broker/ log.retention.ms=null")
+    assert [one["code"] for one in refused] == ["POLICY_VIOLATION", "INVALID_CONFIG"]

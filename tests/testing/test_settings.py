@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Consumer, Producer
-from confluent_kafka.admin import AdminClient, ConfigResource
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 from tests.lab.broker.records import encoded
 from tests.lab.broker.wire import WAIT_S, Wire, connect_early, free_ports
@@ -46,6 +46,14 @@ def cluster(started):
 def test_a_client_at_a_fixed_port_gets_its_first_response_when_the_topics_exist(started):
     _, response = started
     assert [len(one.isr_nodes) for one in response.topics[0].partitions] == [2] * 6
+
+
+def test_a_pool_can_be_doubled_again_and_again_as_in_kafka(cluster):
+    admin = AdminClient(cluster.client_config())
+    for size in "248":
+        change = ConfigEntry("num.replica.fetchers", size, incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource("broker", "0", incremental_configs=[change])
+        assert admin.incremental_alter_configs([resource])[resource].result(WAIT_S) is None
 
 
 def test_each_broker_shows_its_own_id_and_the_accepted_settings(cluster):

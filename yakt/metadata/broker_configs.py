@@ -96,6 +96,15 @@ def pool_size_keys(name: str) -> tuple[str, ...]:
     return (name,) if found is None else (name, found[1])
 
 
+def pool_size(configs: Mapping[str, str], name: str) -> int | None:
+    """The size that these configs give a thread pool. None if they give none, or if `name` is not that of a pool."""
+    key, is_for_listener = find_key(name)
+    if key is None or key.threads is None or (is_for_listener and key.scope is Scope.CLUSTER):
+        return None
+    sizes = (number(configs, one) for one in pool_size_keys(name))
+    return next(filter(None, sizes), None)
+
+
 def can_resize(was: int, size: int) -> bool:
     """Whether a broker accepts this change of a thread pool's size in one step."""
     return was // 2 <= size <= was * 2

@@ -91,6 +91,8 @@ class BrokerKey(msgspec.Struct, frozen=True):
     """For a list, the value that APPEND and SUBTRACT start from. None for other types."""
     threads: int | None = None
     """For the size of a thread pool, Kafka's default. A running broker at most halves or doubles such a size."""
+    threads_in_3_9: int | None = None
+    """The default of Kafka 3.9, if it differs from `threads`."""
     usual_max: int | None = None
     """The largest value that a broker accepts unless its file allows more."""
 
@@ -180,7 +182,7 @@ DYNAMIC_KEYS: Mapping[str, BrokerKey] = {
     "log.cleaner.threads": K(_POSITIVE, threads=1),
     "num.io.threads": K(_POSITIVE, threads=8),
     "num.network.threads": K(_POSITIVE, Scope.CLUSTER_OR_LISTENER, threads=3),
-    "num.recovery.threads.per.data.dir": K(_POSITIVE, threads=2),
+    "num.recovery.threads.per.data.dir": K(_POSITIVE, threads=2, threads_in_3_9=1),
     "num.replica.fetchers": K(_POSITIVE, threads=1),
     "remote.log.manager.copier.thread.pool.size": K(_POSITIVE, threads=10),
     "remote.log.manager.expiration.thread.pool.size": K(_POSITIVE, threads=10),

@@ -32,7 +32,7 @@ _STUCK = "may not start after its next metadata snapshot, even if you delete the
 
 def of_broker_config(key: str, value: str) -> Iterator[str]:
     """The warning for a valid value of a known broker config. The key may have the prefix of a listener."""
-    if key.endswith(_CLASSES) and not _KAFKA_CLASSES.issuperset(split_list(value)):
+    if names_other_class(key, value):
         yield f"a broker that lacks a class in {key[:200]} {_STUCK}: install the class on the brokers first"
     elif key in _BUFFERS and int(value.strip(JAVA_BLANKS)) > _USUAL_BUFFER_SIZE:
         yield f"a broker whose heap is too small for {key} {_STUCK}: check the brokers' heaps first"
@@ -40,6 +40,11 @@ def of_broker_config(key: str, value: str) -> Iterator[str]:
         hosts = [part.rpartition(":")[0] for part in split_list(value) if part]
         if any(map(needs_lookup, hosts)):
             yield f"a broker that cannot resolve a host in {key} {_STUCK}: use plain IP addresses"
+
+
+def names_other_class(key: str, value: str) -> bool:
+    """Whether a known broker config makes brokers load a class that is not one of Kafka's defaults."""
+    return key.endswith(_CLASSES) and not _KAFKA_CLASSES.issuperset(split_list(value))
 
 
 def needs_lookup(host: str) -> bool:

@@ -11,6 +11,7 @@ from tests.kafka.lab.releases import OLDEST_AND_NEWEST
 from tests.kafka.real.broker_configs import BROKER, DAY_MS, LIST, PASSWORD, ask_broker, described
 from tests.lab.broker.records import encoded, gzipped
 from tests.support.polling import eventually
+from yakt.controller import restart_safety
 from yakt.controller.broker_configs import check_change
 from yakt.errors import RefusedError
 from yakt.kafka import apis
@@ -95,12 +96,13 @@ def test_the_table_has_the_keys_that_the_broker_can_change(alone):
     assert {name for name, config in configs.items() if config.config_type == PASSWORD}.isdisjoint(HARMLESS_KEYS)
     lists = {name for name, key in keys_of(alone).items() if key.list_default is not None}
     assert lists - {"listeners"} == {name for name in dynamic if configs[name].config_type == LIST} - {"listeners"}
-    if not is_3_9(alone):
-        pools = {name: str(key.threads) for name, key in DYNAMIC_KEYS.items() if key.threads}
-        defaults = {
-            name: configs[name].value for name in pools if name not in alone.broker(BROKER).properties_path.read_text()
-        }
-        assert defaults.items() <= pools.items()
+    pools = {
+        name: str((is_3_9(alone) and key.threads_in_3_9) or key.threads)
+        for name, key in keys_of(alone).items()
+        if key.threads
+    }
+    in_file = alone.broker(BROKER).properties_path.read_text()
+    assert {name: configs[name].value for name in pools if name not in in_file}.items() <= pools.items()
 
 
 def test_the_broker_refuses_a_key_exactly_where_the_table_says_that_it_is_ignored(alone):
@@ -119,6 +121,14 @@ def test_the_broker_refuses_a_key_exactly_where_the_table_says_that_it_is_ignore
     assert not differences, "\n".join(map(str, differences))
 
 
+def is_refused_or_warned(state, broker, name, value):
+    try:
+        restart_safety.check_change(state, broker, {}, {name: value}, is_forwarded=False)
+    except RefusedError:
+        return True
+    return bool(check_change(state, broker, {name: value}, {}, {name: value}))
+
+
 def test_each_value_is_judged_as_the_broker_judges_it(alone):
     """YAKt refuses no value that the broker takes, and refuses or warns of each that the broker refuses."""
     prefixes = {Scope.LISTENER: "listener.name.other."}
@@ -131,7 +141,7 @@ def test_each_value_is_judged_as_the_broker_judges_it(alone):
         wrong = why_unusable(name, value, in_3_9=is_3_9(alone))
         if wrong and not error and (name, value) != FAILS_WHEN_APPLIED:
             differences.append(("stricter", name, value))
-        elif error and not wrong and not check_change(state, broker, {name: value}, {}, {name: value}):
+        elif error and not wrong and not is_refused_or_warned(state, broker, name, value):
             differences.append(("laxer", name, value, error[:150]))
     assert not differences, "\n".join(map(str, differences))
 

@@ -1,5 +1,6 @@
 """Hints, warnings and HEALTH about configs are followed under a real broker, which must keep its old records."""
 
+import re
 import socket
 import time
 from contextlib import closing
@@ -10,9 +11,10 @@ import pytest
 
 from tests.kafka.fake.broker import ANONYMOUS
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
-from tests.kafka.lab.releases import NEWEST
-from tests.kafka.real.broker_configs import BROKER, DAY_MS, described
+from tests.kafka.lab.releases import NEWEST, OLDEST
+from tests.kafka.real.broker_configs import BROKER, DAY_MS, ask_broker, described
 from tests.support.polling import eventually
+from yakt.errors import RefusedError
 from yakt.kafka import apis, codec
 from yakt.kafka.messages import configs as wire
 from yakt.kafka.messages.connections import EnvelopeRequest
@@ -85,7 +87,9 @@ def test_the_advice_keeps_the_minimum_and_the_records(kafka_tools, tmp_path):
         assert described(cluster)["min.insync.replicas"].value == "2"
 
         assert "warning" not in cluster.ask("CONFIG SET broker/ num.replica.fetchers=2").pairs
-        assert "brokers' files" in cluster.ask("CONFIG SET broker/ num.replica.fetchers=4").pairs["warning"]
+        with pytest.raises(RefusedError, match="brokers' files"):
+            cluster.ask("CONFIG SET broker/ num.replica.fetchers=4")
+        cluster.ask("CONFIG SET broker/ num.replica.fetchers=4 override-policy=true")
         assert "from 4 to 1" in cluster.ask("CONFIG DELETE broker/ num.replica.fetchers check=true").pairs["warning"]
         in_file |= {"num.replica.fetchers": "4", "log.retention.ms": str(60 * DAY_MS)}
         in_file["log.initial.task.delay.ms"] = "2000"  # Without a delay, retention races with the start of the cleaner.
@@ -95,3 +99,54 @@ def test_the_advice_keeps_the_minimum_and_the_records(kafka_tools, tmp_path):
         cluster.start(BROKER)
         assert described(cluster)["log.retention.ms"].value == "-1"
         assert count_after_retention(cluster, "kept") == 100
+
+
+def resize(cluster, key, size):
+    """Set or delete (None) a default of all brokers through the broker, and return the error. Without one, wait until
+    the broker runs with the new value.
+    """
+    change = wire.IncrementalAlterConfig(key, 0, str(size)) if size else wire.IncrementalAlterConfig(key, 1, None)
+    request = wire.IncrementalAlterConfigsRequest((wire.IncrementalAlterConfigsResource(BROKER_CONFIG, "", (change,)),))
+    before = described(cluster)[key]
+    [response] = ask_broker(cluster, apis.INCREMENTAL_ALTER_CONFIGS, 1, [request])
+    if not response.responses[0].error_code:
+        eventually(lambda: described(cluster)[key] != before)
+    return response.responses[0].error_message
+
+
+@pytest.mark.before_release
+@pytest.mark.parametrize("version", [NEWEST, OLDEST])
+def test_a_tuned_broker_keeps_the_stored_min_isr_and_retention_when_it_restarts(kafka_tools, tmp_path, version):
+    def restart():
+        cluster.terminate(BROKER)
+        cluster.start(BROKER)
+        configs = described(cluster)
+        assert (configs["min.insync.replicas"].value, configs["log.retention.ms"].value) == ("2", str(60 * DAY_MS))
+        assert count_after_retention(cluster, "kept") == 100
+        return {key: int(configs[key].value) for key in pools}
+
+    pools = ("num.replica.fetchers", "num.recovery.threads.per.data.dir")
+    with running_cluster([version], tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+        in_file = cluster.broker(BROKER).more
+        in_file |= {"log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "2000"}
+        cluster.start(BROKER)
+        cluster.ask(f"CONFIG SET broker/ log.retention.ms={60 * DAY_MS} min.insync.replicas=2")
+        write_old(cluster, "kept")
+
+        # The user doubles each pool for as long as that succeeds.
+        sizes = {key: int(described(cluster)[key].value) for key in pools}
+        refusals = {}
+        for key in pools:
+            while sizes[key] < 8 and not (refusal := resize(cluster, key, 2 * sizes[key])):
+                sizes[key] *= 2
+            refusals[key] = refusal
+        assert restart() == sizes
+
+        # Then the user follows the advice, and can double the pools once more.
+        for key in pools:
+            line = re.search(rf"delete any stored value of {key}, write {key}=(\d+) into", refusals[key])
+            assert not resize(cluster, key, None)
+            in_file[key] = line[1]
+        assert restart() == {key: 2 * size for key, size in sizes.items()}
+        assert not resize(cluster, pools[0], 8)
+        assert restart()[pools[0]] == 8

@@ -202,7 +202,8 @@ async def test_the_leftovers_that_a_broker_got_under_release_0_12_are_found_and_
         scene.create("gone")
         scene.records.produce("gone")
         assert scene.finding()["examples"] == ["gone"]
-        wait_for_snapshot(broker.data[0], scene.ask("CONFIG SET broker/11 metric.reporters=a.Missing").pairs["offset"])
+        stored = scene.ask("CONFIG SET broker/11 metric.reporters=a.Missing override-policy=true")
+        wait_for_snapshot(broker.data[0], stored.pairs["offset"])
         scene.stop(broker)
         scene.ask("CONFIG DELETE broker/11 metric.reporters")
         with pytest.raises(processes.ProcessError):

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from random import Random
 from typing import Any
+from unittest import mock
 
 import msgspec
 import pytest
@@ -17,6 +18,7 @@ from tests.kafka.lab.releases import NEWEST
 from tests.kafka.lab.tools import Tools
 from tests.kafka.lab.twins import BROKERS, CONTROLLER_ID, Twins, running_twins
 from tests.support.polling import until
+from yakt.controller import restart_safety
 from yakt.ids import ZERO_UUID, Uuid
 from yakt.image.effective_configs import ConfigSource
 from yakt.image.image import MetadataImage
@@ -45,7 +47,8 @@ CONFIG_REQUESTS, QUOTA_REQUESTS, PARTITION_REQUESTS = 300, 60, 250
 async def test_kafkas_controller_gives_the_same_answers(kafka_tools: Callable[[str], Tools], tmp_path: Path) -> None:
     async with running_twins(kafka_tools(NEWEST), tmp_path, has_tiered_storage=True) as twins:
         await _set_mutation_quotas(twins)  # Kafka's controller enforces them a moment later
-        await _compare_configs(twins, Random(1))
+        with mock.patch.object(restart_safety, "check_change"):  # Kafka's controller stores any size and any class.
+            await _compare_configs(twins, Random(1))
         await _compare_chosen_changes(twins)
         with unclean_elections_as_in_kafka():
             await _compare_partitions(twins, Random(2))

@@ -30,7 +30,7 @@ def test_a_deleted_reporter_keeps_a_broker_from_starting_until_its_metadata_is_r
         cluster.ask("TOPIC CREATE orders partitions=1")
         cluster.tool("console-producer", "--topic", "orders", stdin="one\ntwo\n")
 
-        stored = cluster.ask("CONFIG SET broker/ metric.reporters=com.example.Missing").pairs
+        stored = cluster.ask("CONFIG SET broker/ metric.reporters=com.example.Missing override-policy=true").pairs
         assert "even if you delete the config" in stored["warning"]
         eventually(lambda: any(int(one.name[:20]) > stored["offset"] for one in metadata.glob("*.checkpoint")))
         cluster.terminate(11)
