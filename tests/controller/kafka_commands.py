@@ -6,21 +6,30 @@ from tests.controller.cluster import Cluster
 from yakt.ids import Uuid
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
+from yakt.metadata.features import ELR_VERSION
 from yakt.metadata.rows import PartitionRow
 
 A, B, D = Uuid(b"a" * 16), Uuid(b"b" * 16), Uuid(b"d" * 16)
 FOREVER_MS = 7 * 24 * 3600 * 1000
+FEATURES = (r.BrokerFeature("metadata.version", 1, 25),)
+WITH_ELR = (*FEATURES, r.BrokerFeature(ELR_VERSION, 0, 1))
 
 
-def register(cluster: Cluster, broker_id: int, directories: tuple[Uuid, ...]) -> int:
+def register(
+    cluster: Cluster,
+    broker_id: int,
+    directories: tuple[Uuid, ...],
+    incarnation: Uuid | None = None,
+    features: tuple[r.BrokerFeature, ...] = FEATURES,
+) -> int:
     """As a broker of Kafka's does, and a first heartbeat; its epoch."""
     answer = cluster.do(
         c.RegisterKafkaBroker(
             id=broker_id,
             cluster_id=cluster.settings.cluster_id,
-            incarnation=Uuid(bytes([broker_id]) * 16),
+            incarnation=incarnation or Uuid(bytes([broker_id]) * 16),
             end_points=(r.BrokerEndpoint("PLAINTEXT", "h", 9092, 0), r.BrokerEndpoint("TLS", "h", 9093, 1)),
-            features=(r.BrokerFeature("metadata.version", 1, 25),),
+            features=features,
             rack="r",
             log_dirs=directories,
         )

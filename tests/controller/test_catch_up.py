@@ -27,7 +27,7 @@ def test_each_partition_of_a_request_is_judged_by_its_own_isr_and_min_isr():
         cluster.do(c.AlterPartitions(0, epochs[0], (isr_change(partition(cluster, topic), *isr),)))
 
     for rows in permutations(partition(cluster, topic) for topic in PARTITIONS):
-        catch_ups = CatchUps(cluster.image, 1, BrokerSessions(0), now=0)
+        catch_ups = CatchUps(cluster.image, cluster.settings, BrokerSessions(0), now=0)
         later = 2 * CATCH_UP_S  # Right after an election, every partition may be catching up.
         catch_ups.note_joins(list(rows), later)
         assert {row.topic for row in rows if catch_ups.is_running(row, later)} == {"under", "higher-min-isr"}

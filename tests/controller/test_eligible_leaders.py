@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from tests.controller.cluster import Cluster
+from tests.controller.kafka_commands import WITH_ELR, partition, register
 from tests.controller.partition_changes import DIRS, ONLINE, PREFERRED, UNCLEAN, change, image_of, partition_of
 from yakt.controller.leader_election import ElectionType, PartitionTarget
 from yakt.controller.partition_change import build
@@ -213,3 +214,28 @@ def test_a_crashed_broker_that_registers_as_alive_is_no_clean_leader_where_nobod
     cluster.do(c.RegisterBroker(broker, "h", 9092, alive=True))
     cluster.wait(1)
     assert [(row.leader, row.recovery) for row in cluster.image.partitions.rows()] == [(leader, recovery)]
+
+
+@pytest.mark.parametrize("replicas", [(1,), (1, 2, 3)])
+@pytest.mark.parametrize("between", ["nothing", "failover", "min ISR changes"])
+@pytest.mark.parametrize("disk", ["same", "new"])
+def test_a_leader_that_crashed_before_the_feature_was_enabled_returns_unless_its_disk_is_new(replicas, between, disk):
+    cluster = Cluster()
+    cluster.write(r.FeatureLevelRecord("metadata.version", 25))
+    for broker in (1, 2, 3):
+        register(cluster, broker, (DIRS[broker],), features=WITH_ELR)
+    topic_id = cluster.topic("t", replicas)
+    for broker in (3, 2, 1):
+        cluster.do(c.FenceBroker(broker))
+    cluster.write(r.FeatureLevelRecord(ELR_VERSION, 1), r.ConfigRecord(BROKER_TYPE, "", "min.insync.replicas", "2"))
+    if between == "failover":
+        cluster.lead()
+        cluster.wait(1)
+    elif between == "min ISR changes":
+        cluster.do(c.SetConfigs(Entity("broker", ""), (("min.insync.replicas", "1"),)))
+
+    directory = DIRS[1 if disk == "same" else 7]
+    epoch = register(cluster, 1, (directory,), incarnation=DIRS[6], features=WITH_ELR)
+    cluster.do(c.AssignDirectories(1, epoch, ((directory, topic_id, 0),)))
+    has_other_copies = disk == "new" and len(replicas) > 1
+    assert partition(cluster).leader == (-1 if has_other_copies else 1)

@@ -98,7 +98,7 @@ ALL = {"fenced": ()}
         (
             BAR,
             {},
-            PartitionTarget(isr=(1, 2, 3, 4)),
+            PartitionTarget(isr=(1, 2, 3, 4), may_remove_leader=True),
             ONLINE,
             {"replicas": (2, 3, 4), "isr": (2, 3, 4), "leader": 2, "removing_replicas": (), "adding_replicas": ()},
         ),
@@ -106,7 +106,7 @@ ALL = {"fenced": ()}
         (
             BAR,
             {},
-            PartitionTarget(isr=(1, 2, 4)),
+            PartitionTarget(isr=(1, 2, 4), may_remove_leader=True),
             ONLINE,
             {"replicas": (2, 3, 4), "isr": (2, 4), "leader": 2, "removing_replicas": (), "adding_replicas": ()},
         ),
@@ -297,8 +297,9 @@ def test_a_leadership_that_an_isr_change_ends_is_told_as_that() -> None:
     assert cluster.do(c.ElectLeader("t", 0))["leader"] == 2  # first in the list, though it is still being added
     cluster.do(c.ReassignPartition("t", 0, (4, 5)))
     now = found(cluster)
-    assert (now.replicas, now.adding, now.removing, now.leader) == ((4, 5, 0, 1, 2, 3), (4, 5), (0, 1, 2, 3), 2)
-    assert alter(cluster, 0, 1, 2, 3, 4, 5) == {"error": 108}
+    # Kafka's controller also keeps the unfinished copy on broker 3, as a replica to remove.
+    assert (now.replicas, now.adding, now.removing, now.leader) == ((4, 5, 0, 1, 2), (4, 5), (0, 1, 2), 2)
+    assert alter(cluster, 0, 1, 2, 4, 5) == {"error": 108}
     now = found(cluster)
     assert (now.replicas, now.isr, now.leader, now.adding, now.removing) == ((4, 5), (4, 5), 4, (), ())
 

@@ -70,7 +70,7 @@ from yakt.metadata.settings import ControllerSettings
         (
             {"replicas": (4, 2, 1), "adding": (4,), "removing": (1,), "isr": (1, 2)},
             {},
-            PartitionTarget(isr=(1, 2, 4)),
+            PartitionTarget(isr=(1, 2, 4), may_remove_leader=True),
             ONLINE,
             change(
                 replicas=(4, 2),

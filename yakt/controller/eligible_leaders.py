@@ -122,8 +122,8 @@ def records_after_change(state: State, resource: ConfigKey) -> tuple[list[Record
     led = [row for row in rows if row.leader != NO_LEADER]
     offline = [row for row in rows if row.leader == NO_LEADER]
     if len(led) < min(len(offline), KEPT_MAX):
-        return [_set_elr(row, (), ()) for row in led], []
-    restored = [_set_elr(row, row.elr, row.last_known_elr) for row in offline[:KEPT_MAX]]
+        return [set_elr(row, (), ()) for row in led], []
+    restored = [set_elr(row, row.elr, row.last_known_elr) for row in offline[:KEPT_MAX]]
     warnings = []
     if forgotten := len(offline) - len(restored):
         warnings.append(
@@ -133,7 +133,8 @@ def records_after_change(state: State, resource: ConfigKey) -> tuple[list[Record
     return [ClearElrRecord(topic), *restored], warnings
 
 
-def _set_elr(row: PartitionRow, elr: tuple[int, ...], last_known_elr: tuple[int, ...]) -> PartitionChangeRecord:
+def set_elr(row: PartitionRow, elr: tuple[int, ...], last_known_elr: tuple[int, ...]) -> PartitionChangeRecord:
+    """The record that changes nothing but these two lists."""
     return PartitionChangeRecord(
         row.partition, row.topic_id, eligible_leader_replicas=elr, last_known_elr=last_known_elr
     )

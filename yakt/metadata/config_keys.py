@@ -22,6 +22,7 @@ from yakt.errors import RefusedError
 from yakt.metadata import errors
 from yakt.metadata.features import CORDONED_LEVEL
 from yakt.metadata.limits import SHORT_TEXT_MAX
+from yakt.metadata.lowered_min_isr import is_lowered
 from yakt.metadata.secret_text import start_without_secrets
 
 VALUE_SIZE_MAX = 32_767
@@ -427,6 +428,12 @@ def check_value(kind: str, name: str, value: str, properties: Mapping[str, str] 
         raise errors.invalid_config(name, invalid_value(name, value, wrong))
     if type(known.check) is Limits:
         known.check.check_range(name, int(value.strip(JAVA_BLANKS)), properties)
+    if name == "min.insync.replicas" and is_lowered(value.strip(JAVA_BLANKS)):
+        why = (
+            "three leading zeros mark a value that the controller stores only while it moves a partition. Leave this "
+            "config out, or write the number without the zeros to keep it for good"
+        )
+        raise errors.invalid_config(name, invalid_value(name, value, why))
     if name == "interval.ms" and not PUSH_INTERVAL_MS_MIN <= int(value.strip(JAVA_BLANKS)) <= PUSH_INTERVAL_MS_MAX:
         raise errors.invalid_request(  # not INVALID_CONFIG, as in Kafka
             f"Invalid value {value} for interval.ms, interval must be between {PUSH_INTERVAL_MS_MIN} and "
