@@ -127,7 +127,11 @@ def test_a_host_in_a_list_without_effect_is_added_by_the_advised_command(old, ne
     [
         ("13@b3", "23@b3", "that broker has had the id 13"),
         ("3@n3", "3@n9", "then run `yakt init DIR --move-node n3 n9`"),
-        ('brokers = "n1,b2,b3"', 'brokers = "n1,b2"', "the replication factor 2 instead of 3"),
+        (
+            'brokers = "n1,b2,b3"',
+            'brokers = "n1,b2"',
+            "has become shorter, but new topics keep the replication factor 3",
+        ),
         ('brokers = "n1,b2,b3"', 'brokers = "n1,b2,b9"', "names b9, but broker 13 is on b3"),
         ('brokers = "n1,b2,b3"', 'brokers = "n1=a,b2=b,b3=c"', "gives b2 a rack, which has no effect"),
     ],

@@ -307,6 +307,7 @@ def test_fewer_than_three_brokers_get_factors_that_work_and_a_warning(count, cap
         broker["offsets.topic.replication.factor"] == broker["transaction.state.log.replication.factor"] == f"{count}"
     )
     assert broker["transaction.state.log.min.isr"] == "1"
+    assert broker["min.insync.replicas"] == "2"
 
 
 @pytest.mark.parametrize(

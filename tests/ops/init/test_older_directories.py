@@ -59,7 +59,7 @@ def test_all_that_was_added_is_maintained_and_a_rollback_works(old, prefix):
     assert "Your edits" not in said
     check_files_agree(hosts)
     assert {Path(name).name for name, data in files().items() if b"/earlier/" in data} <= {"node4.toml"}
-    assert read_properties(CLUSTER / f"{prefix}8/server.properties")["offsets.topic.replication.factor"] == "1"
+    assert read_properties(CLUSTER / f"{prefix}8/server.properties")["offsets.topic.replication.factor"] == "3"
     if prefix == "n":
         assert b"YAKT_MACHINE_DIR" in files()["n1/yakt.service"]
     else:

@@ -120,6 +120,11 @@ def with_property(text: str, key: str, value: str | None) -> str:
     return before + line.removesuffix("\n") + after
 
 
+def with_entry(path: Path, text: str, entry: Entry) -> str:
+    """The text in which this setting of another text has been replaced or added."""
+    return _carry_over(path, text, values(path, text).get(entry.key), entry)
+
+
 def _with_last_line(text: str, line: str) -> str:
     """After a backslash at the end of the text, an empty line keeps the new line from continuing the last value."""
     ended = text.removesuffix("\n") + "\n"

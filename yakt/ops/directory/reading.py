@@ -102,6 +102,7 @@ def read(path: Path, *, may_rebuild: bool = False, may_have_other_id: bool = Fal
     unedited = old_records.without_left_hosts(recorded, files)
     moves = broker_moves.find_moves(moved, files, unedited) if is_current else []
     layout = adoption.adopt(moved, files, recorded, is_current=is_current, moving_ids={move.new.id for move in moves})
+    layout = attrs.evolve(layout, has_file_min_isr=old_records.has_file_min_isr(files, recorded))
     unedited = old_records.written_by_0_8_0(listed, broker_moves.before_moves(layout, moves), files) | unedited
 
     lists = corrections.Lists(listed, layout, files, recorded)

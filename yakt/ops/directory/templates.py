@@ -85,7 +85,7 @@ def _node_toml(layout: Layout, node: Server) -> str:
         Setting("super_users", SUPER_USERS, _WHY_SUPER_USERS),
         Setting("first_monitoring_user", f"CN={PROMETHEUS}", "Prometheus may describe the cluster, and nothing else."),
     ]
-    controller = recommended.controller_settings(len(layout.first_brokers))
+    controller = recommended.controller_settings(layout.replicas, began_small=layout.began_small)
     tables = [
         _cluster_table(layout),
         toml_table("[node]", [Setting("id", node.id), Setting("data", str(data))]),
@@ -140,7 +140,9 @@ def server_properties(layout: Layout, broker: Server) -> str:
         Setting("ssl.principal.mapping.rules", PRINCIPAL_RULES, _WHY_RULES),
         Setting("super.users", ";".join(SUPER_USERS), _WHY_SUPER_USERS),
     ]
-    replication = [*recommended.broker_replication(len(layout.first_brokers)), *recommended.BROKER_TIMEOUTS]
+    factors = recommended.broker_replication(layout.replicas, began_small=layout.began_small)
+    min_isr = [recommended.BROKER_MIN_ISR] if layout.has_file_min_isr else []
+    replication = [*factors, *min_isr, *recommended.BROKER_TIMEOUTS]
     heading = f"# A Kafka broker. Format its directory with the cluster id {layout.cluster_id}\n"
     return "\n".join([heading, *map(java_properties, (identity, network, security, replication))])
 

@@ -11,6 +11,8 @@ from yakt.ops.directory.paths import Files
 from yakt.ops.directory.reading import ClusterDirectory
 from yakt.ops.init.tasks import Task
 
+DEFAULT_REPLICATION = "controller.default_replication"
+
 
 @attrs.define
 class Change:
@@ -57,6 +59,11 @@ class Change:
     @property
     def added_brokers(self) -> list[Server]:
         return [broker for broker in self.after.brokers if broker not in self.before.brokers]
+
+    @property
+    def raises_factor(self) -> bool:
+        """Whether the nodes' replication factor changes, which `--add-brokers` only ever raises."""
+        return any(DEFAULT_REPLICATION in keys for keys in self.settings.values())
 
     def has_changed(self, path: Path) -> bool:
         return self.disk.get(path) != self.files.get(path)

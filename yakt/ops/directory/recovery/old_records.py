@@ -9,8 +9,9 @@ from pathlib import Path
 import attrs
 
 from yakt.errors import ConfigError
+from yakt.metadata.recommended import BROKER_MIN_ISR
 from yakt.ops.directory import templates
-from yakt.ops.directory.broker_files import FILE, id_in, path_of
+from yakt.ops.directory.broker_files import FILE, id_in, path_of, properties_in
 from yakt.ops.directory.broker_moves import Move, hosts_by_id, move_marker
 from yakt.ops.directory.formats import digest
 from yakt.ops.directory.layout import Layout, Server, checked, parse_servers
@@ -60,19 +61,31 @@ def files_left_behind(layout: Layout, moves: Sequence[Move], disk: Files, derive
                 yield Correction(f"{old_path} is an earlier file of broker {broker.id}. {advice}")
 
 
+def has_file_min_isr(disk: Files, derived: Files) -> bool:
+    """Whether `yakt init` has written a min ISR into the brokers' files. Without a record, all files must have it."""
+
+    def has_line(text: str) -> bool:
+        return properties_in(text).get(BROKER_MIN_ISR.key) == str(BROKER_MIN_ISR.value)
+
+    if recorded := [text for path, text in derived.items() if path.name == FILE.name]:
+        return any(map(has_line, recorded))
+    return all(has_line(text) for path, text in disk.items() if path.name == FILE.name)
+
+
 def written_by_0_8_0(listed: Layout, adopted: Layout, disk: Files) -> dict[Path, str]:
     """What 0.8.0 wrote into each file. It knew only the `listed` nodes, and the directory may have been elsewhere."""
 
     @cache
     def written_at(directory: Path) -> dict[Path, str]:
-        return templates.settings_files(
-            attrs.evolve(adopted, directory=directory, nodes=listed.first_nodes), adopted.nodes
-        )
+        first = attrs.evolve(adopted, directory=directory, nodes=listed.first_nodes, counts_later_brokers=False)
+        return templates.settings_files(first, adopted.nodes)
 
     bases = {}
     for path in written_at(adopted.directory).keys() & disk.keys():
         if path.name not in (UNIT_FILE, ALERTS_FILE):
             text = written_at(templates.named_directory(path, disk[path]) or adopted.directory)[path]
+            if "default_replication" not in disk[path]:  # Up to 0.16.0, a factor of 1 was left out.
+                text = re.sub(r"(?m)^#.*\ndefault_replication = 1\n", "", text)
             bases[path] = text if ALERTS_FILE in disk[path] else re.sub(r"(?m)^rule_files: .*\n", "", text)
         elif digest(disk[path]) == _UNIT_OF_0_8_0:
             bases[path] = disk[path]

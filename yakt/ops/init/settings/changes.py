@@ -13,7 +13,7 @@ from yakt.ops.directory.paths import ADMIN_DIRECTORY, ALERTS_FILE, BROKER_LOGIN,
 from yakt.ops.directory.server_files import node_configs, removal_marker
 from yakt.ops.directory.templates import in_directory
 from yakt.ops.init.keys import key_copies
-from yakt.ops.init.outcome import Change
+from yakt.ops.init.outcome import DEFAULT_REPLICATION, Change
 from yakt.ops.init.settings import new_brokers, node_inheritance
 from yakt.ops.init.settings.node_inheritance import OtherNode, settings_in
 
@@ -35,6 +35,8 @@ def derive(change: Change, keys: Mapping[str, str], unusable: Collection[str]) -
         existing -= {Path(broker.host, f"broker{broker.id}.pem") for broker in arriving}
         wanted = {path: text for path, text in wanted.items() if path not in existing}
         places = {path.parent for path in wanted}
+        if change.added_brokers:
+            wanted |= _with_raised_factor(change)
         copies = {
             path: text
             for path, text in copies.items()
@@ -73,6 +75,24 @@ def note_advertised_names(change: Change, logins: Collection[str]) -> None:
     for broker in change.after.brokers:
         if f"broker{broker.id}" in logins:
             change.settings.setdefault(broker_files.path_of(broker), set()).add("advertised.listeners")
+
+
+def _with_raised_factor(change: Change) -> dict[Path, str]:
+    """The nodes' unedited files, if added brokers raise their replication factor. No other setting changes.
+
+    The other brokers' files wait for a later task, because a restart of a small cluster's broker stops writes.
+    """
+    latest = templates.settings_files(change.after)
+    raised = {}
+    for node in change.after.nodes:
+        path = Path(node.host, "node.toml")
+        if path not in change.disk or path not in change.derived:
+            continue
+        factor = merging.entries(path, latest[path])[DEFAULT_REPLICATION]
+        written = merging.values(path, change.derived[path]).get(DEFAULT_REPLICATION, 1)
+        if written < factor.value:
+            raised[path] = merging.with_entry(path, change.derived[path], factor)
+    return raised
 
 
 def _derive_settings(change: Change, wanted: Files, arriving: Collection[Server]) -> None:

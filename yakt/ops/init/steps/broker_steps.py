@@ -1,6 +1,6 @@
 """The steps that start a broker on a new host: an added broker, or one that moves there with its id. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from yakt.metadata.printable import printable
@@ -21,8 +21,8 @@ from yakt.ops.init.steps.first_steps import (
 from yakt.quoting import shell_words
 
 
-def for_additions(guide: Guide, change: Change) -> Iterator[Step]:
-    """The steps of `--add-brokers`."""
+def for_additions(guide: Guide, change: Change, for_nodes: Sequence[Step]) -> Iterator[Step]:
+    """The steps of `--add-brokers`. The steps `for_nodes` follow when the new brokers run."""
     preparations = []
     if change.hand_edits:
         text = (
@@ -32,7 +32,7 @@ def for_additions(guide: Guide, change: Change) -> Iterator[Step]:
         preparations.append(Step(text, items=list(map(printable, change.hand_edits))))
     for broker in change.added_brokers:
         preparations += _create_directories(change, broker)
-    yield from guide.for_added_brokers(change.added_brokers, preparations)
+    yield from guide.for_added_brokers(change.added_brokers, preparations, for_nodes)
 
 
 def for_moves(guide: Guide, change: Change) -> Iterator[Step]:

@@ -112,18 +112,21 @@ class Guide:
         )
         yield Step(recommended.DEMOTION_COST)
 
-    def for_added_brokers(self, brokers: Sequence[Server], preparations: Sequence[Step] = ()) -> Iterator[Step]:
-        """From the new files to running brokers."""
+    def for_added_brokers(
+        self, brokers: Sequence[Server], preparations: Sequence[Step], for_nodes: Sequence[Step]
+    ) -> Iterator[Step]:
+        """From the new files to running brokers. The steps `for_nodes` raise the replication factor of new topics."""
         names = ", ".join(f"broker {broker.id} on {broker.host}" for broker in brokers)
-        yield Step(f"{self.directory} now has the files of {names}. No other server needs a restart.")
+        others = "No other server needs a restart."
+        if for_nodes:
+            others = f"The nodes must restart too, so that new topics get {self.layout.replicas} replicas."
+        yield Step(f"{self.directory} now has the files of {names}. {others}")
         yield from preparations
         if not self.layout.is_local:
             yield self.broker_firewall()
         yield self._start_brokers(brokers)
-        yield Step(
-            "Existing partitions stay where they are until `yakt reassign` moves them, and replication factors "
-            "do not change."
-        )
+        yield from for_nodes
+        yield Step("Existing partitions stay where they are, with as many replicas, until `yakt reassign` moves them.")
         yield self._check()
 
         bootstrap = shell_word(addresses(self.layout.brokers[:3], self._broker_port))
@@ -347,26 +350,26 @@ def as_kafka(script: str) -> str:
 
 
 def replication_warnings(layout: Layout) -> Iterator[str]:
-    """The first brokers decide the replication factors, so their risks outlast the addition of further brokers.
+    """The risks of a small cluster. Its topics keep them when further brokers are added.
 
     A directory does not show the min ISR of a small cluster: a new one gets 2, but an older one may have 1.
     """
-    first_count = len(layout.first_brokers)
-    if first_count >= recommended.REPLICAS:
+    if not layout.began_small:
         return
 
-    if first_count == 1:
-        risk = "topics get one replica, so a lost disk loses all records"
-    else:
-        risk = "writes with acks=all stop while either broker is down, unless min ISR is 1, which can lose records"
-    brokers = "one broker" if first_count == 1 else "two brokers"
-    if len(layout.brokers) < recommended.REPLICAS:
-        yield f"With {brokers}, {risk}. Use three in production."
-    else:
+    if layout.replicas == 1:
+        yield "With one broker, topics get one replica, so a lost disk loses all records. Use three in production."
+    elif layout.replicas < recommended.REPLICAS:
         yield (
-            f"The cluster began with {brokers}, and its files and older topics keep that replication factor. So a "
-            "restart of a broker can stop writes with acks=all, and a lost disk can lose records. Run `yakt check "
-            "--bootstrap-server`, and follow its advice on replicas."
+            "With two brokers, writes with acks=all stop while either broker is down, unless min ISR is 1, which can "
+            "lose records. Use three in production."
+        )
+    if layout.replicas > len(layout.first_brokers):
+        brokers = "one broker" if len(layout.first_brokers) == 1 else "two brokers"
+        yield (
+            f"The cluster began with {brokers}, and its older topics keep their replicas. Run `yakt check "
+            "--bootstrap-server`, and follow its advice on replicas. Then run `yakt init DIR --update`, which raises "
+            "the factors in the older brokers' files, for the topics that they create."
         )
 
 

@@ -11,7 +11,6 @@ from pathlib import Path
 
 import attrs
 
-from yakt.metadata import recommended
 from yakt.metadata.printable import printable
 from yakt.ops.directory import broker_files, logins, pem
 from yakt.ops.directory.formats import digest
@@ -108,7 +107,10 @@ class Rollout:
             yield Step("On this machine, log in:", [self.guide.login()])
             yield from broker_steps.for_moves(self.guide, self.change)
         if self.change.added_brokers:
-            yield from broker_steps.for_additions(self.guide, self.change)
+            for_nodes = []
+            if self.change.raises_factor:
+                for_nodes = [Step("On this machine, log in:", [self.guide.login()]), *self._for_nodes()]
+            yield from broker_steps.for_additions(self.guide, self.change, for_nodes)
 
     def _summary(self) -> Iterator[Step]:
         changed = sorted((path for path in self.change.changed if path.parent != RETIRED), key=lambda path: path.parent)
@@ -261,7 +263,7 @@ class Rollout:
         words += ["--command-config", self.guide.path(*login.parts)]
         is_all = len(brokers) == len(self._layout.brokers)
         words += ["--only", "brokers" if is_all else ",".join(str(broker.id) for broker in brokers)]
-        if len(self._layout.first_brokers) < recommended.REPLICAS:
+        if self._layout.began_small:
             words.append("--except-unavoidable")
         text = (
             "Brokers read their files only when they start, so restart them one at a time, or all without a roll if "
