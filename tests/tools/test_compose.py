@@ -25,9 +25,13 @@ def test_the_brokers_run_the_newest_tested_kafka():
     assert [broker["image"] for broker in BROKERS.values()] == [f"apache/kafka:{NEWEST}"] * 3
 
 
-def test_a_copy_of_the_nodes_file_fits_any_number_and_release_of_brokers():
+def test_the_nodes_file_keeps_the_defaults_so_that_a_copy_fits_any_release_of_brokers():
     assert "release_version" not in CLUSTER
     assert SETTINGS["controller"].keys().isdisjoint({"default_replication", "min_insync_replicas"})
+
+
+def test_a_broker_that_ignores_the_stored_configs_still_has_min_isr_2():
+    assert [broker["environment"]["KAFKA_MIN_INSYNC_REPLICAS"] for broker in BROKERS.values()] == [2] * 3
 
 
 def test_the_manuals_lines_for_other_files_agree_with_this_one():
