@@ -5,11 +5,13 @@ examples:
   python -m tests.controller.model --exhaustive 3
   python -m tests.controller.model --single-faults
   python -m tests.controller.model --replay 'replicas=2: demote 12, stop 11, slow 11, start 11'
+  python -m tests.controller.model --replay 'replicas=1 spare=1 inherits=1: slow 12, move 12, wait 8'
   python -m tests.controller.model --release 561dbd75    # 0.6.0 deposes a leader during a catch-up
 """
 
 import argparse
 import inspect
+import itertools
 import subprocess
 import sys
 import tempfile
@@ -18,7 +20,7 @@ from collections import Counter
 from contextlib import nullcontext
 from pathlib import Path
 
-from tests.controller.model.broker import FAULTS
+from tests.controller.model.broker import ALL_FAULTS
 from tests.controller.model.bugs import BUGS, planted
 from tests.controller.model.controller import TICK_S, YaktController
 from tests.controller.model.history import ViolationError, parse_history
@@ -50,6 +52,7 @@ def main(arguments):
     kind.add_argument("--single-faults", action="store_true", help="compare each lasting fault with Kafka's rules")
     kind.add_argument("--replay", type=checked_history, metavar="HISTORY", help="trace it, also under Kafka's rules")
     parser.add_argument("--seed", type=int, default=0, help="the seed of the first random history (default: 0)")
+    parser.add_argument("--moves", action="store_true", help="run only the random histories with reassignments")
     parser.add_argument("--bug", choices=BUGS, metavar="NAME", help="plant a deliberate bug: %(choices)s")
     parser.add_argument("--release", metavar="COMMIT", help="test the controller of this commit, from 561dbd75 on")
     options = parser.parse_args(arguments)
@@ -62,17 +65,20 @@ def main(arguments):
             return compare_single_faults()
         if options.exhaustive:
             return search(short_histories(options.exhaustive))
-        return search(map(random_history, range(options.seed, options.seed + options.histories)))
+        histories = map(random_history, itertools.count(options.seed))
+        wanted = (history for history in histories if history.setup.spare or not options.moves)
+        return search(itertools.islice(wanted, options.histories))
 
 
 def checked_history(text):
     """A history that somebody has typed."""
     history = parse_history(text)
-    if not 1 <= history.setup.min_isr <= history.setup.replicas <= 3:
-        raise argparse.ArgumentTypeError("give at most 3 replicas, and a min_isr between 1 and their number")
     ids = history.setup.broker_ids
+    if not 1 <= history.setup.replicas <= 3 or not 1 <= history.setup.min_isr <= len(ids) <= 6:
+        raise argparse.ArgumentTypeError("give 1 to 3 replicas, at most 6 brokers, and a min_isr that these can reach")
     numbers = {"self": [None], "broker": ids, "seconds": range(3601), "value": range(1, len(ids) + 1)}
-    allowed = dict.fromkeys(FAULTS, ids)
+    numbers["replicas"] = ids
+    allowed = dict.fromkeys(ALL_FAULTS, ids)
     for name, method in inspect.getmembers(World, inspect.isfunction):
         *_, parameter = inspect.signature(method).parameters
         if parameter in numbers and not name.startswith("_") and name != "leaders":
@@ -80,7 +86,8 @@ def checked_history(text):
     for step in history.steps:
         if step.name not in allowed:
             raise argparse.ArgumentTypeError(f"'{step}' is no step: choose from {', '.join(allowed)}")
-        if step.number not in allowed[step.name]:
+        given = step.number if isinstance(step.number, tuple) else (step.number,)
+        if any(number not in allowed[step.name] for number in given):
             first, last = allowed[step.name][0], allowed[step.name][-1]
             wanted = "no number" if first is None else f"a number from {first} to {last}"
             raise argparse.ArgumentTypeError(f"'{step}' takes {wanted}")

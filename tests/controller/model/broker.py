@@ -24,6 +24,8 @@ class Fault(NamedTuple):
     """Whether followers can fetch from it."""
     fetches: bool = True
     keeps_up: bool = True
+    copies_committed: bool = False
+    """Whether it reaches the high watermark, although it does not keep up."""
     accepts_probes: bool = True
 
 
@@ -40,6 +42,9 @@ FAULTS = {
     "delay": Fault(sends=False),
     "slow": Fault(keeps_up=False),
 }
+MOVE_FAULTS = {"trail": Fault(keeps_up=False, copies_committed=True)}
+"""A new replica that is `slow` never joins the ISR. One that trails does, without the uncommitted records."""
+ALL_FAULTS = FAULTS | MOVE_FAULTS
 
 
 class Broker:
@@ -127,7 +132,7 @@ class Broker:
 
     def report_with_registered_epoch(self, directory):
         """Returns False if the report was refused."""
-        rows = self.world.versions[-1].rows
+        rows = [row for row in self.world.versions[-1].rows if self.id in row.replicas]
         assigned = tuple((directory, *row.key) for row in rows if row.directory_on(self.id) != directory)
         return not assigned or self.world.do(c.AssignDirectories(self.id, self.registered_epoch, assigned)) is not None
 
@@ -156,9 +161,13 @@ class Broker:
             before = known[row.partition] if known else None
             if row is before:
                 continue
+            if self.id not in row.replicas:
+                self.replicas[row.partition].delete()
+                continue
             self.replicas[row.partition].apply(row, self.world.now)
             directory = row.directory_on(self.id)
-            if directory != self.directory and (before is None or directory != before.directory_on(self.id)):
+            is_new = before is None or self.id not in before.replicas
+            if directory != self.directory and (is_new or directory != before.directory_on(self.id)):
                 assigned.append((self.directory, *row.key))
         if assigned:
             queue = self.refused_reports if self.world.now < self.reports_paused_until else self.outbox
@@ -170,13 +179,14 @@ class Broker:
             if row is None or replica.is_leader or (source := self.world.brokers.get(row.leader)) is None:
                 continue
             leader = source.replicas[number]
-            if leader.is_leader and source.fault.serves and leader.row.leader_epoch == row.leader_epoch:
+            is_served = leader.is_leader and source.fault.serves and self.id in leader.followers
+            if is_served and leader.row.leader_epoch == row.leader_epoch:
                 replica.fetch(leader, self.world.now, is_slow)
 
     def fetch_as_copy(self):
         """A second process with this broker's id and epoch has copied all records. The leaders credit this broker."""
         for leader in self.world.leaders():
-            if leader.broker is not self and leader.broker.fault.serves:
+            if self.id in leader.followers and leader.broker.fault.serves:
                 copy = Replica(self, leader.ledger)
                 copy.log = list(leader.log)
                 leader.note_fetch(copy, self.world.now)

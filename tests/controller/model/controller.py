@@ -13,6 +13,7 @@ from yakt.image.image import MetadataImage
 from yakt.metadata.features import ELR_LEVEL, ELR_VERSION, METADATA_VERSION
 from yakt.metadata.records import FeatureLevelRecord
 from yakt.metadata.request import Options, Origin, Request
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.metadata.settings import ControllerSettings
 
 CLUSTER_ID = "model"
@@ -20,6 +21,7 @@ PORT = 9092
 TICK_S = 4
 """Time passes in ticks, each with one heartbeat. A tick is under half a session, so that no heartbeat is late."""
 DEMOTION_MS = 20_000
+MIN_ISR = "min.insync.replicas"
 _ORIGIN = Origin(by="model")
 _OPTIONS = Options()
 
@@ -37,6 +39,10 @@ class Metadata(NamedTuple):
     signs: dict
     not_copying: frozenset = frozenset()
     """The brokers that the controller has found to have stopped copying since their last fetch of metadata."""
+
+    def min_isr_of(self, row):
+        """Kafka limits min ISR to the number of replicas, including those that are being added."""
+        return min(self.min_isr, len(row.replicas))
 
 
 class Probes:
@@ -109,8 +115,8 @@ class YaktController:
         outcome = self.active.submit(Request(command, _ORIGIN, _OPTIONS), self.world.now, 0)
         if isinstance(outcome.result, RefusedError):
             return None
+        self._commit(command)
         if outcome.wrote:
-            self._commit(command)
             self._run_jobs(command)
         return outcome.result.pairs
 
@@ -140,9 +146,14 @@ class YaktController:
         self._run_jobs(None)
 
     def _run_jobs(self, command):
-        while self.active._context.jobs:
+        while self.active._context.jobs or (command is None and self._is_round_due()):
             self.active.on_deadline(self.world.now, 0)
             self._commit(command)
+
+    def _is_round_due(self):
+        """Whether the work on reassignments has a piece to do. Releases up to 0.16.0 have no such work."""
+        moves = getattr(self.active._background, "_moves", None)
+        return moves is not None and moves.deadline <= self.world.now
 
     def _commit(self, command):
         if not self.active.take_batches():
@@ -157,10 +168,11 @@ class YaktController:
     def _metadata(self):
         image = self.image
         brokers = list(image.brokers.rows())
+        min_isr = image.config(TOPIC_CONFIG, "t", MIN_ISR) or image.config(BROKER_CONFIG, "", MIN_ISR) or 1
         return Metadata(
             offset=self.offset,
             rows=tuple(self.rows.values()),
-            min_isr=self.world.configured_min_isr,
+            min_isr=int(min_isr),
             active={row.id: row.epoch for row in brokers if row.active},
             directories={row.id: row.directories for row in brokers},
             demoted={row.id: demotion.value for row in brokers if (demotion := demotion_of(image, row.id))},

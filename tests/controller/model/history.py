@@ -8,7 +8,7 @@ class ViolationError(Exception):
 
 
 class Setup(NamedTuple):
-    """A cluster with one topic. Every broker has a replica of each partition, and broker 11 leads the first."""
+    """A cluster with one topic. Broker 11 leads the first partition."""
 
     replicas: int = 3
     min_isr: int = 2
@@ -25,14 +25,18 @@ class Setup(NamedTuple):
     """The number of log directories of each broker: 1 or 2."""
     report_pause_s: int = 10
     """How long a broker sends no report of directories after a refused one. Kafka's pause grows from 0.1 s to 10 s."""
+    spare: int = 0
+    """The number of brokers that have no replica at first. The others have one of each partition."""
+    inherits: int = 0
+    """Whether min ISR is the cluster's default, as opposed to a config of the topic."""
 
     @property
     def broker_ids(self):
-        return (11, 12, 13)[: self.replicas]
+        return tuple(range(11, 11 + self.replicas + self.spare))
 
     @property
     def assignment(self):
-        ids = self.broker_ids
+        ids = self.broker_ids[: self.replicas]
         return tuple(ids[first:] + ids[:first] for first in range(self.partitions))
 
     @property
@@ -44,18 +48,19 @@ class Setup(NamedTuple):
 
 
 class Step(NamedTuple):
-    """A `Fault` or a step of `World`, with a broker's id or another number.
+    """A `Fault` or a step of `World`, with a broker's id, another number, or a move's replicas, such as `12+13`.
 
     After a step, the brokers exchange all that they can, and each leader takes a record. After a *hurried* step, which
     is written with "!", the next step follows before any broker has reacted.
     """
 
     name: str
-    number: int | None = None
+    number: int | tuple | None = None
     is_hurried: bool = False
 
     def __str__(self):
-        text = self.name if self.number is None else f"{self.name} {self.number}"
+        number = "+".join(map(str, self.number)) if isinstance(self.number, tuple) else self.number
+        text = self.name if number is None else f"{self.name} {number}"
         return text + "!" if self.is_hurried else text
 
 
@@ -75,8 +80,14 @@ def parse_steps(text):
     steps = []
     for part in filter(None, map(str.strip, text.split(","))):
         name, _, number = part.removesuffix("!").partition(" ")
-        steps.append(Step(name, int(number) if number else None, part.endswith("!")))
+        steps.append(Step(name, _parse_number(name, number), part.endswith("!")))
     return tuple(steps)
+
+
+def _parse_number(name, text):
+    if not text:
+        return None
+    return tuple(map(int, text.split("+"))) if name.startswith("move") else int(text)
 
 
 def parse_history(text):

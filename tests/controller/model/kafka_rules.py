@@ -5,7 +5,7 @@ It shares no logic with YAKt's controller. It has no signs, demotions or marks, 
 
 from msgspec.structs import replace
 
-from tests.controller.model.controller import Metadata
+from tests.controller.model.controller import MIN_ISR, Metadata
 from tests.controller.model.replica import INELIGIBLE_REPLICA
 from yakt.metadata import commands as c
 from yakt.metadata.directories import UNASSIGNED
@@ -14,6 +14,7 @@ from yakt.metadata.rows import PartitionRow
 
 SESSION_S = 9
 INVALID_UPDATE_VERSION = 95
+NEW_LEADER_ELECTED = 108
 
 
 class KafkaController:
@@ -77,7 +78,12 @@ class KafkaController:
                 return {"partitions": [self._alter(change) for change in command.changes]}
             case c.AssignDirectories():
                 for directory, _, number in command.assigned:
-                    self._assign(command, directory, self.rows[number])
+                    if command.broker in self.rows[number].replicas:
+                        self._assign(command, directory, self.rows[number])
+            case c.ReassignPartition():
+                self._reassign(self.rows[command.partition], command.replicas)
+            case c.CancelReassignment():
+                self._cancel(self.rows[command.partition])
             case c.FenceBroker():
                 self._fence(command.id)
             case c.HeartbeatBroker(shutdown=True):
@@ -88,7 +94,7 @@ class KafkaController:
                 for number, ids in enumerate(command.assignment):
                     directories = (UNASSIGNED,) * len(ids)
                     self.rows.append(PartitionRow("t", b"t", number, ids, ids, (), (), ids[0], 0, 0, 0, directories, 0))
-            case c.SetConfigs() if command.entity.kind == "topic":
+            case c.SetConfigs() if command.values[0][0] == MIN_ISR:
                 for row in self.rows:
                     self._store(replace(row, elr=(), last_known_elr=()))
             case c.ElectPreferredLeaders():
@@ -131,7 +137,8 @@ class KafkaController:
         self.heartbeat_at[broker_id] = self.world.now
         self.applied_offsets[broker_id] = command.at
         self.directories[broker_id] = tuple(one for one in self.directories[broker_id] if one not in command.offline)
-        self._remove(broker_id, [row for row in self.rows if row.directory_on(broker_id) in command.offline])
+        hosted = (row for row in self.rows if broker_id in row.replicas)
+        self._remove(broker_id, [row for row in hosted if row.directory_on(broker_id) in command.offline])
         if broker_id not in self.active and command.at >= command.epoch:
             self.active[broker_id] = command.epoch
             for row in self.rows:
@@ -144,6 +151,8 @@ class KafkaController:
         if any(one not in self.active or epoch not in (-1, self.active[one]) for one, epoch in change.isr):
             return {"error": INELIGIBLE_REPLICA}
         self._change(row, tuple(one for one, _ in change.isr))
+        if self.rows[change.partition].leader != row.leader:
+            return {"error": NEW_LEADER_ELECTED}
         row = self.rows[change.partition]
         return {"error": 0, "isr": row.isr, "leader_epoch": row.leader_epoch, "partition_epoch": row.partition_epoch}
 
@@ -155,6 +164,17 @@ class KafkaController:
         else:
             self._remove(command.broker, [row])
 
+    def _reassign(self, row, wanted):
+        removing = tuple(sorted({*row.replicas} - {*wanted}))
+        adding = tuple(sorted({*wanted} - ({*row.replicas} - {*row.adding})))
+        self._change(_with_replicas(row, (*wanted, *removing), adding, removing), row.isr)
+
+    def _cancel(self, row):
+        replicas = tuple(one for one in row.replicas if one not in row.adding)
+        isr = tuple(one for one in row.isr if one in replicas)
+        if (row.adding or row.removing) and (isr or self.world.setup.unclean):
+            self._change(_with_replicas(row, replicas), isr or replicas[:1])
+
     def _remove(self, broker_id, rows, crashed=None):
         for row in rows:
             self._change(row, tuple(one for one in row.isr if one != broker_id), crashed=crashed)
@@ -162,9 +182,12 @@ class KafkaController:
     def _change(self, row, isr, *, first=NO_LEADER, crashed=None, may_be_unclean=False):
         """Give the partition this ISR, and elect a leader."""
         setup = self.world.setup
+        if _is_move_complete(row, isr):
+            row = _with_replicas(row, tuple(one for one in row.replicas if one not in row.removing))
+            isr = tuple(one for one in isr if one in row.replicas)
         elr = ()
-        if setup.elr and len(isr) < self.world.configured_min_isr:
-            elr = tuple(sorted({*row.isr, *row.elr} - {*isr, crashed}))
+        if setup.elr and len(isr) < min(self.world.configured_min_isr, len(row.replicas)):
+            elr = tuple(sorted({*row.isr, *row.elr}.intersection(row.replicas) - {*isr, crashed}))
         available = [one for one in (first, row.leader, *row.replicas) if self._is_available(row, one)]
         ranking = [one for one in available if one in (isr or elr or row.last_known_elr)]
         if setup.unclean or may_be_unclean:
@@ -178,12 +201,26 @@ class KafkaController:
         elif leader not in isr:
             isr = (leader,)
             elr = tuple(one for one in elr if one != leader) if leader in elr else ()
-        epoch = row.leader_epoch + (leader != row.leader)
+        loses_replica = not {*self.rows[row.partition].replicas} <= {*row.replicas}
+        epoch = row.leader_epoch + (leader != row.leader or loses_replica)
         self._store(replace(row, leader=leader, leader_epoch=epoch, isr=isr, elr=elr, last_known_elr=last_leader))
 
     def _is_available(self, row, broker_id):
-        return broker_id in self.active and row.directory_on(broker_id) in (UNASSIGNED, *self.directories[broker_id])
+        is_active_replica = broker_id in self.active and broker_id in row.replicas
+        return is_active_replica and row.directory_on(broker_id) in (UNASSIGNED, *self.directories[broker_id])
 
     def _store(self, row):
         if row != self.rows[row.partition]:
             self.rows[row.partition] = replace(row, partition_epoch=row.partition_epoch + 1)
+
+
+def _with_replicas(row, replicas, adding=(), removing=()):
+    directories = tuple(row.directory_on(one) if one in row.replicas else UNASSIGNED for one in replicas)
+    return replace(row, replicas=replicas, directories=directories, adding=adding, removing=removing)
+
+
+def _is_move_complete(row, isr):
+    """The rule of Kafka 4.2: the new replicas are in sync, and all others that stay if the partition shrinks."""
+    staying = {*row.replicas} - {*row.removing}
+    needed = staying if len(row.adding) < len(row.removing) else {*row.adding}
+    return bool(row.adding or row.removing) and needed <= {*isr}

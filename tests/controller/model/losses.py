@@ -24,7 +24,8 @@ class Loss(Enum):
     FAILED_LEADER = True, "the tail of a leader that failed or shut down"
     PREFERRED_ELECTION = True, "the tail at a preferred election"
     DEMOTED_LEADER = False, "the tail of a demoted leader"
-    BACKLOG_AT_ELECT = True, "a backlog, at an election by command"
+    MOVED_LEADER = True, "the tail of a leader that a move or its cancellation removed"
+    BACKLOG_AT_ELECT = True, "a backlog, at an election or a cancellation by command"
     BACKLOG_AT_DEMOTE = False, "a backlog, at a demotion by command"
     BACKLOG_AT_SIGN = False, "a backlog, because the leader shows a sign"
     BACKLOG_OVERDUE = True, "a backlog, after 50 s in which the leader could not drop the follower"
@@ -46,8 +47,8 @@ class Ack(NamedTuple):
     record: tuple
     acks: str
     leader_epoch: int
-    backlog_of: tuple = ()
-    """The followers that were outside an ISR under min ISR. They can rejoin it without the record."""
+    small_isr: tuple = ()
+    """The ISR, if it was under min ISR. Any other replica can then join it without the record."""
 
 
 class Ledger:
@@ -68,8 +69,7 @@ class Ledger:
 
     def note_appended(self, leader):
         row = leader.row
-        absent = tuple(one for one in row.replicas if one not in row.isr) if leader.is_under_min_isr else ()
-        self.appended.append(Ack(leader.log[-1], "1", row.leader_epoch, absent))
+        self.appended.append(Ack(leader.log[-1], "1", row.leader_epoch, row.isr if leader.is_under_min_isr else ()))
 
     def note_committed(self, leader, records):
         for record in records:
@@ -140,9 +140,12 @@ def _explain_tail(ack, election):
     cause = election.cause
     if cause is Cause.FAILURE:
         return Loss.FAILED_LEADER
-    if election.leader not in ack.backlog_of:
+    is_backlog = ack.small_isr and election.leader not in ack.small_isr
+    if not is_backlog and cause in (Cause.MOVE, Cause.CANCEL_COMMAND):
+        return Loss.MOVED_LEADER
+    if not is_backlog:
         return Loss.PREFERRED_ELECTION if cause in (Cause.PERIODIC, Cause.ELECT_COMMAND) else Loss.DEMOTED_LEADER
-    if cause is Cause.ELECT_COMMAND:
+    if cause in (Cause.ELECT_COMMAND, Cause.CANCEL_COMMAND):
         return Loss.BACKLOG_AT_ELECT
     if cause is Cause.DEMOTE_COMMAND:
         return Loss.BACKLOG_AT_DEMOTE

@@ -43,6 +43,11 @@ class Replica:
         self.ledger.note_destroyed(self.broker.id, self.log[offset:])
         self._truncate(offset)
 
+    def delete(self):
+        """The partition has been moved away."""
+        self._truncate(0)
+        self.close()
+
     def apply(self, row, now):
         """Take the partition's state from the metadata, unless a response has brought a later one."""
         before = self.row
@@ -55,9 +60,11 @@ class Replica:
             return
         if before is None or row.leader_epoch > before.leader_epoch:
             self.epoch_start_offset = len(self.log)
-            others = (one for one in row.replicas if one != row.leader)
-            self.followers = {one: Progress(now if one in row.isr else -math.inf) for one in others}
+            self.followers = {}
             self.ledger.note_leader(self)
+        for one in row.replicas:
+            if one != row.leader and one not in self.followers:
+                self.followers[one] = Progress(now if one in row.isr else -math.inf)
         self._advance_high_watermark(now)
 
     # --- as a follower
@@ -67,11 +74,11 @@ class Replica:
         if self.log != leader.log:
             self._truncate_diverging(leader.log)
             leader.note_fetch(self, now)
-            if is_slow:
+            if is_slow and not self.broker.fault.copies_committed:
                 return
-            self.log += leader.log[len(self.log) :]
+            self.log += leader.log[len(self.log) : leader.high_watermark if is_slow else None]
         leader.note_fetch(self, now)
-        self.high_watermark = leader.high_watermark
+        self.high_watermark = min(leader.high_watermark, len(self.log))
 
     def _truncate_diverging(self, leader_log):
         """Compare only epochs and offsets (KIP-101, KIP-279), so that logs diverge if an epoch is used twice."""
@@ -90,7 +97,7 @@ class Replica:
 
     @property
     def is_under_min_isr(self):
-        return len(self.row.isr) < self.broker.metadata.min_isr
+        return len(self.row.isr) < self.broker.metadata.min_isr_of(self.row)
 
     def append(self, serial, now):
         self.log.append((self.row.leader_epoch, serial))

@@ -2,9 +2,10 @@
 
 import random
 from collections import Counter
+from itertools import pairwise
 from typing import NamedTuple
 
-from tests.controller.model.broker import FAULTS
+from tests.controller.model.broker import ALL_FAULTS, FAULTS
 from tests.controller.model.history import History, Setup, Step, ViolationError, parse_steps
 from tests.controller.model.kafka_rules import KafkaController
 from tests.controller.model.losses import find_losses
@@ -42,7 +43,24 @@ def judge(history, trace=None):
         raise
     signs = {name for metadata in world.versions for names in metadata.signs.values() for name in names}
     events.update(f"histories with the sign {name}" for name in signs)
+    events.update(_moves_covered(world))
     return Result(None, losses, events)
+
+
+def _moves_covered(world):
+    """Yield the kind of each move, replacement and cancellation that has changed a partition."""
+    for before, after in pairwise(world.versions):
+        if after.min_isr < min(before.min_isr, world.configured_min_isr):
+            yield "falls of min ISR"
+        for old, new in zip(before.rows, after.rows, strict=False):
+            old_target = set(old.replicas) - set(old.removing)
+            new_target = set(new.replicas) - set(new.removing)
+            if old_target == new_target:
+                continue
+            if old.adding or old.removing:
+                yield "moves replaced" if new.adding or new.removing else "moves cancelled or cut short"
+            else:
+                yield f"moves from {len(old_target)} to {len(new_target)} replicas"
 
 
 def lost_on_kafka(history, trace=None):
@@ -103,9 +121,67 @@ With independent steps, those that interact would seldom meet.
 ALWAYS = ("wait {s}", "repair {a}", "repair {b}")
 WAITS_S = (4, 4, 4, 12, 16, 24, 44, 72)
 
+MOVES = (
+    "move {r}", "move {r}", "move_last {r}", "cancel", "slow {d}, move {d}+{a}", "slow {d}, move {d}",
+    "slow {d}, move {r}, move {q}, cancel", "trail {d}, move {r}", "trail {d}, move {d}, wait 4", "slow {d}, move {r}",
+    "stop {d}, move {r}", "repair {d}", "start {d}", "{fault} {d}", "kill {d}, fence {d}", "stop {b}, wipe {b}",
+    "kill {a}, fence {a}, wipe {a}", "stop {b}, stop {c}, move {r}", "failover", "stop {b}, move {d}+{b}+{c}",
+    "stop {b}, slow {c}, move {a}+{c}+{d}", "stop {b}, trail {b}, start {b}", "delay {a}, move {r}, cancel",
+)  # fmt: skip
+"""The theme of every history with reassignments. The role d starts without a replica, and r and q are drawn lists."""
+
 
 def random_history(seed):
+    """Every other history has reassignments."""
     chance = random.Random(seed)
+    return _history_with_moves(chance) if seed % 2 else _history_without_moves(chance)
+
+
+def _history_with_moves(chance):
+    replicas = chance.randint(1, 3)
+    setup = Setup(
+        replicas=replicas,
+        min_isr=chance.choice((1, 2, 2, 2, 2, 3)),
+        partitions=chance.choice((1, 1, 1, 2)),
+        elr=int(chance.random() < 0.75),
+        unclean=int(chance.random() < 0.05),
+        auto_demotion=int(chance.random() < 0.25),
+        lag_s=chance.choice((10, 30, 30)),
+        disks=chance.choice((1, 2)),
+        report_pause_s=chance.choice((0, 10)),
+        spare=2,
+        inherits=int(chance.random() < 0.75),
+    )
+    theme = chance.choice(list(THEMES.values()))
+    hurry = chance.choice((0, 0.1, 0.5))
+    ids = setup.broker_ids
+    roles = list(ids)
+    steps = []
+    for _ in range(chance.randint(3, 12)):
+        if chance.random() < 0.25:
+            chance.shuffle(roles)
+        phrase = chance.choice(chance.choice((MOVES, ALWAYS + theme)))
+        r, q = ("+".join(map(str, chance.sample(ids, chance.choice((1, 2, 3, 3))))) for _ in "rq")
+        text = phrase.format(
+            a=roles[0],
+            b=roles[1],
+            c=roles[2],
+            d=roles[-1],
+            r=r,
+            q=q,
+            n=chance.randint(1, 3),
+            s=chance.choice(WAITS_S),
+            fault=chance.choice(list(ALL_FAULTS)),
+        )
+        steps += [Step(step.name, step.number, chance.random() < hurry) for step in parse_steps(text)]
+
+    # A copy that a move has deleted too early is missed only when another one is lost.
+    if chance.randrange(2):
+        steps += parse_steps("kill {0}!, fence {0}!, wipe {0}".format(chance.choice(ids)))
+    return History(setup, tuple(steps))
+
+
+def _history_without_moves(chance):
     replicas = chance.choice((2, 3, 3))
     auto_demotion = chance.randrange(2)
     setup = Setup(
@@ -192,7 +268,8 @@ def _simplifications(history):
     for size in (4, 2, 1):
         for start in range(len(steps) - size + 1):
             yield History(setup, steps[:start] + steps[start + size :])
-    for name in ("partitions", "unclean", "on_dropped", "auto_demotion", "elr", "lag_s", "disks", "report_pause_s"):
+    optional = ("partitions", "unclean", "on_dropped", "auto_demotion", "elr", "lag_s", "disks", "report_pause_s")
+    for name in (*optional, "inherits"):
         value = Setup._field_defaults[name]
         if getattr(setup, name) != value:
             yield History(setup._replace(**{name: value}), steps)

@@ -31,7 +31,7 @@ class SignReferee:
 
     def _note_drops(self, old, new):
         kept = set(old.isr).intersection(new.isr)
-        for follower in set(old.isr) - kept:
+        for follower in set(old.isr).intersection(new.replicas) - kept:
             if len(kept) > 1:  # Otherwise the leader may be the faulty one.
                 self.dropped_at[follower] = self.world.now
                 self.dropped_by[follower].add(old.leader)
@@ -51,7 +51,7 @@ class SignReferee:
                 raise ViolationError("a broker was demoted automatically without a sign or without the setting")
 
         for broker_id in list(self.dropped_by):
-            if all(broker_id in row.isr for row in metadata.rows):
+            if all(broker_id in row.isr for row in metadata.rows if broker_id in row.replicas):
                 del self.dropped_by[broker_id]
 
     def _is_justified(self, sign, broker):

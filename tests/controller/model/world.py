@@ -2,10 +2,11 @@
 
 from itertools import count
 
-from tests.controller.model.broker import FAULTS, HEALTHY, Broker
-from tests.controller.model.controller import TICK_S, YaktController
+from tests.controller.model.broker import ALL_FAULTS, HEALTHY, Broker
+from tests.controller.model.controller import MIN_ISR, TICK_S, YaktController
 from tests.controller.model.history import ViolationError
 from tests.controller.model.losses import Ledger
+from tests.controller.model.move_referee import MoveReferee, check_min_isr
 from tests.controller.model.referee import Referee
 from tests.controller.model.sign_referee import SignReferee
 from yakt.metadata import commands as c
@@ -34,19 +35,22 @@ class World:
         self._serial = 0
         self.ledgers = [Ledger() for _ in range(setup.partitions)]
         self.referees = []
+        self.move_referees = []
         self.sign_referee = SignReferee(self)
         self.brokers = {one: Broker(one, self) for one in setup.broker_ids}
         self.controller = controller_class(self)
         self.do = self.controller.do
         for broker in self.brokers.values():
             broker.start()
-        configs = (
-            ("min.insync.replicas", str(setup.min_isr)),
-            ("unclean.leader.election.enable", "true" if setup.unclean else "false"),
-        )
+        configs = (("unclean.leader.election.enable", "true" if setup.unclean else "false"),)
+        if setup.inherits:
+            self._store_min_isr()
+        else:
+            configs = ((MIN_ISR, str(setup.min_isr)), *configs)
         self.do(c.CreateTopic("t", assignment=setup.assignment, configs=configs))
         if controller_class is YaktController:
             self.referees = [Referee(self, row) for row in self.versions[-1].rows]
+            self.move_referees = [MoveReferee(self, row) for row in self.versions[-1].rows]
         self._tick()
         self._react()
         self.trace = trace
@@ -57,16 +61,16 @@ class World:
         if self.trace:
             self._trace_changes(*self.versions[-2:])
         self.sign_referee.note_operation(command)
-        for number, referee in enumerate(self.referees):
+        for number, referee in (*enumerate(self.move_referees), *enumerate(self.referees)):
             referee.note_operation([row for row in changed_rows if row.partition == number], command)
 
     def run(self, steps):
         for step in steps:
             if self.trace:
                 self.trace(f"{self.now:4} s  {step}")
-            if step.name in FAULTS:
-                self.brokers[step.number].fault = FAULTS[step.name]
-            elif step.name in ("wait", "load", "min_isr"):
+            if step.name in ALL_FAULTS:
+                self.brokers[step.number].fault = ALL_FAULTS[step.name]
+            elif step.name in ("wait", "load", "min_isr", "move", "move_last"):
                 getattr(self, step.name)(step.number)
             elif step.number is None:
                 getattr(self, step.name)()
@@ -74,6 +78,8 @@ class World:
                 getattr(self, step.name)(self.brokers[step.number])
             if not step.is_hurried:
                 self._react()
+            if not step.is_hurried and step.name in ("move", "cancel") and self.move_referees:
+                self.move_referees[0].check_writes()
         self._heal()
 
     # --- steps: processes and disks. A step that does not apply does nothing, so that any step can be left out.
@@ -250,15 +256,30 @@ class World:
         self.do(c.ElectPreferredLeaders())
 
     def min_isr(self, value):
-        if value != self.configured_min_isr and value <= self.setup.replicas:
+        if value != self.configured_min_isr and value <= len(self.brokers):
             self.configured_min_isr = value
-            self.do(c.SetConfigs(Entity("topic", "t"), (("min.insync.replicas", str(value)),)))
+            self._store_min_isr()
+
+    def _store_min_isr(self):
+        entity = Entity("broker", "") if self.setup.inherits else Entity("topic", "t")
+        self.do(c.SetConfigs(entity, ((MIN_ISR, str(self.configured_min_isr)),)))
+
+    def move(self, replicas):
+        """Reassign the first partition. That replaces a move in progress, and can grow or shrink the partition."""
+        self.do(c.ReassignPartition("t", 0, replicas))
+
+    def move_last(self, replicas):
+        self.do(c.ReassignPartition("t", self.setup.partitions - 1, replicas))
+
+    def cancel(self):
+        self.do(c.CancelReassignment("t", 0))
 
     # --- what happens by itself
 
     def _note_damage(self, broker):
         for referee in self.referees:
-            referee.promise.note_damage(broker.id)
+            if broker.id in referee.row.replicas:
+                referee.promise.note_damage(broker.id)
 
     def leaders(self):
         return [replica for broker in self.brokers.values() for replica in broker.replicas if replica.is_leader]
@@ -304,12 +325,17 @@ class World:
             broker.heartbeat()
         self.controller.end_tick()
         self.sign_referee.check()
+        check_min_isr(self)
+        after_controller = self.versions[-1]
         if self.now % self.lag_check_s == 0:
             for leader in self.leaders():
                 leader.drop_lagging(self.now)
         self._exchange()
         for referee in self.referees:
             referee.check_progress()
+        if self.versions[-1] is after_controller:  # Otherwise the controller reacts in the next tick.
+            for referee in self.move_referees:
+                referee.check_writes()
 
     def _heal(self):
         """End all faults. Manual demotions stay, and the operator acts only where the manual says so."""
@@ -336,7 +362,9 @@ class World:
             if row.leader == NO_LEADER:
                 if self.referees:
                     self.referees[number].check_needs_operator()
-                logs = {one: broker.replicas[number].log[-1:] for one, broker in self.brokers.items()}
+                logs = {
+                    one: broker.replicas[number].log[-1:] for one, broker in self.brokers.items() if one in row.replicas
+                }
                 self.do(c.ElectLeader("t", number, unclean=True, to=max(logs, key=logs.get)))
 
     def _find_problem(self):
@@ -345,13 +373,18 @@ class World:
             return "a sign or an automatic demotion remains"
         if any(broker.metadata is not metadata for broker in self.brokers.values()):
             return "a broker is not registered"
+        if metadata.min_isr != self.configured_min_isr:
+            return "the topic has not got its min ISR back"
         for number, row in enumerate(metadata.rows):
-            if row.leader == NO_LEADER or len(row.isr) < len(row.replicas) or row.elr or row.recovery:
+            is_recovering = row.recovery and len(row.replicas) > 1  # A leader reports its recovery only with a new ISR.
+            if row.leader == NO_LEADER or len(row.isr) < len(row.replicas) or row.elr or is_recovering:
                 return "a partition is not fully in sync"
-            if row.leader in metadata.demoted and len(metadata.demoted) < len(row.replicas):
+            if row.adding or row.removing:
+                return "a move has not ended"
+            if row.leader in metadata.demoted and not metadata.demoted.keys() >= set(row.replicas):
                 return "a demoted broker still leads"
             leader = self.brokers[row.leader].replicas[number]
-            for broker in self.brokers.values():
+            for broker in map(self.brokers.get, row.replicas):
                 if row.directory_on(broker.id) != broker.directory:
                     return "the metadata has a wrong directory"
                 if broker.replicas[number].log != leader.log[: leader.high_watermark]:
@@ -362,7 +395,12 @@ class World:
         if (before.demoted, before.signs) != (after.demoted, after.signs):
             signs = {one: "+".join(names) for one, names in after.signs.items()}
             self.trace(f"{self.now:4} s      demoted={after.demoted} signs={signs}")
+        if before.min_isr != after.min_isr:
+            self.trace(f"{self.now:4} s      min ISR={after.min_isr}")
         for old, row in zip(before.rows, after.rows, strict=True):
+            if (old.replicas, old.adding, old.removing) != (row.replicas, row.adding, row.removing):
+                move = f"replicas={list(row.replicas)} adding={list(row.adding)} removing={list(row.removing)}"
+                self.trace(f"{self.now:4} s      {row.name} {move}")
             if (old.leader_epoch, old.isr, old.elr) != (row.leader_epoch, row.isr, row.elr):
                 ends = {one: len(broker.replicas[row.partition].log) for one, broker in self.brokers.items()}
                 state = f"leader={row.leader} epoch={row.leader_epoch} isr={list(row.isr)} elr={list(row.elr)}"
