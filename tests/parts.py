@@ -60,7 +60,7 @@ PARTS = {
         "replaced_disks tolerated_failures"
     ),
     "restarts": _real("quick_restarts"),
-    "defaults": _real("defaults upgrade without_super_users"),
+    "defaults": _real("defaults ordinary_operations upgrade without_super_users"),
     "faults": ("tests/faults/", "tests/controller/test_model.py", *_real("false_deliveries skipped_markers")),
     "distance": ("tests/bench/distance/", "tests/bench/degraded/test_distant_brokers.py"),
     "degraded": ("tests/bench/",),

@@ -9,7 +9,7 @@ import logging
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 import attrs
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
@@ -144,8 +144,13 @@ def _give_up(producer: Producer) -> None:
         producer.abort_transaction(TRANSACTION_S)
 
 
-def read_all(servers: str, topic: str, **settings: str) -> list[tuple[int, int, str]]:
-    """The partition, offset and value of every committed record of a topic. Raises KafkaException or TimeoutError."""
+def read_all(
+    servers: str, topic: str, *, partitions: Collection[int] = (), **settings: str
+) -> list[tuple[int, int, str]]:
+    """The partition, offset and value of every committed record of a topic, or of some of its partitions.
+
+    Raises KafkaException or TimeoutError.
+    """
     consumer = Consumer(
         {
             "bootstrap.servers": servers,
@@ -159,7 +164,7 @@ def read_all(servers: str, topic: str, **settings: str) -> list[tuple[int, int, 
     )
     found: list[tuple[int, int, str]] = []
     try:
-        partitions = consumer.list_topics(topic, timeout=READ_S).topics[topic].partitions
+        partitions = partitions or consumer.list_topics(topic, timeout=READ_S).topics[topic].partitions
         consumer.assign([TopicPartition(topic, partition, 0) for partition in partitions])
         left = set(partitions)
         last = time.monotonic()
