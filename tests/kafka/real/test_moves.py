@@ -55,7 +55,7 @@ def node_configs(places: Sequence[Config], cluster_id: str) -> list[Config]:
             cluster=ClusterConfig(cluster_id, voters),
             node=NodeConfig(node_id, place.node.data),
             http=None,
-            controller=attrs.evolve(place.controller, broker_session_timeout_ms=SESSION_MS),
+            controller=attrs.evolve(place.controller, broker_session_timeout_ms=SESSION_MS, default_replication=1),
         )
         for node_id, place in numbered
     ]

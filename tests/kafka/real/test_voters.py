@@ -179,7 +179,9 @@ async def test_a_broker_with_the_id_of_a_follower_serves_and_is_reported(kafka_t
     tools = kafka_tools(NEWEST)
     *places, spare = dev_configs(tmp_path, nodes=4, base_port=0)
     three = ClusterConfig(spare.cluster.id, spare.cluster.voters[:3])
-    configs = [attrs.evolve(one, cluster=three, http=None, quorum=QuorumConfig(kraft_version=1)) for one in places]
+    dynamic = QuorumConfig(kraft_version=1)
+    for_one_broker = attrs.evolve(spare.controller, default_replication=1)
+    configs = [attrs.evolve(one, cluster=three, http=None, quorum=dynamic, controller=for_one_broker) for one in places]
     servers = ",".join(str(config.line.advertised) for config in configs)
     async with open_cluster(configs, tmp_path, lambda line: None) as cluster, trio.open_nursery() as nursery:
         for node_id in cluster.nodes:

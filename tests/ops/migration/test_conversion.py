@@ -12,7 +12,7 @@ from yakt.config.file import load_config
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.net.address import Address
-from yakt.ops.migration.kafka_properties import NUMBERS, SWITCHES
+from yakt.ops.migration.kafka_properties import NUMBERS, SWITCHES, Stored, Translation
 from yakt.server.settings import controller_settings
 
 CONTROLLER = """\
@@ -70,6 +70,23 @@ def test_every_number_and_switch_is_a_setting_and_is_in_the_manual(translate: Tr
         assert getattr(getattr(config, table), setting) == (5000 if key in NUMBERS else True)
         assert f"`{key}`" in manual
         assert f"`{setting}`" in manual
+
+
+@pytest.mark.parametrize(
+    ("brokers", "chosen", "factor"), [(0, "", None), (1, "", 1), (2, "", 2), (3, "", None), (2, "1", 1), (1, "3", 3)]
+)
+def test_a_small_cluster_gets_the_factor_without_which_new_topics_are_refused(
+    brokers: int, chosen: str, factor: int | None
+) -> None:
+    properties = dict(line.split("=") for line in CONTROLLER.splitlines())
+    if chosen:
+        properties["default.replication.factor"] = chosen
+    ids = frozenset(range(brokers))
+    translation = Translation(properties, "c.properties", {})
+    translation.translate(Stored("id", {}, ids, ids, Path("/")))
+    assert translation.tables.get("controller", {}).get("default_replication") == factor
+    is_told = any("Raise that setting when you add brokers" in warning for warning in translation.warnings)
+    assert is_told == (factor is not None and not chosen)
 
 
 def test_the_limits_and_defaults_of_validation_reach_the_controller(translate: Translate) -> None:

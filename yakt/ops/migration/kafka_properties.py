@@ -17,6 +17,7 @@ from yakt.image.access import AccessRules
 from yakt.metadata.acls import ANONYMOUS
 from yakt.metadata.broker_properties import ONLY_REPORTED, PROPERTIES, parse_properties
 from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX, split_list
+from yakt.metadata.recommended import REPLICAS
 from yakt.metadata.rows import PROTOCOLS
 from yakt.net.address import Address
 from yakt.net.pem_files import pkcs12_command
@@ -167,6 +168,7 @@ class Translation:
             if self._take(key):
                 number = self._number(key)
                 self.tables.setdefault(table, {})[setting] = self._limit(key, number) if key in _LIMITS else number
+        self._default_replication(stored)
         if self._take(key := "leader.imbalance.check.interval.seconds"):
             interval_ms = min(self._number(key) * 1000, LONG_MAX)
             self.tables.setdefault("controller", {})["leader_rebalance_interval_ms"] = interval_ms
@@ -412,6 +414,18 @@ class Translation:
                     "it suggests an authorizer from --override: write Kafka's authorizer.class.name, even if it is "
                     f"empty, {IN_A_COPY}"
                 )
+
+    def _default_replication(self, stored: Stored) -> None:
+        """Without this setting, the nodes of a cluster with one or two brokers would refuse new topics."""
+        count = len(stored.brokers)
+        is_chosen = "default_replication" in self.tables.get("controller", {})
+        if is_chosen or not 0 < count < REPLICAS:
+            return
+        self.tables.setdefault("controller", {})["default_replication"] = count
+        self.warnings.append(
+            f"the cluster has fewer than {REPLICAS} brokers, so every node needs default_replication = {count} in "
+            "[controller]. Raise that setting when you add brokers"
+        )
 
     def _ignore_acls(self, stored: Stored) -> None:
         """With `allow_without_acl` alone, the first ACL on the cluster would lock out the brokers. That setting stays,
