@@ -16,6 +16,8 @@ class MoveReferee:
         self.old = set(row.replicas)
         """The replicas before the move, and the copies that a replaced move had to keep."""
         self.was_moved = False
+        self.has_new_move = False
+        """Whether the present step has begun or replaced a move."""
 
     def note_operation(self, rows, command):
         for row in rows:
@@ -33,6 +35,7 @@ class MoveReferee:
     def _note_move(self, before, wanted):
         """A copy that the new move does not want may stay if it is complete, or if nobody can know that."""
         self.was_moved = True
+        self.has_new_move = True
         unwanted = set(before.replicas) - set(wanted)
         self.old |= unwanted if before.leader == NO_LEADER else unwanted.intersection(before.isr + before.elr)
 
@@ -51,6 +54,11 @@ class MoveReferee:
         broker = self.world.brokers[broker_id]
         is_active = broker.epoch is not None and self.world.versions[-1].active.get(broker_id) == broker.epoch
         return is_active and broker.fault == HEALTHY and not broker.failed_directories
+
+    def check_new_move(self):
+        """A move must not stop the writes even for a moment. Call this when the brokers have reacted to a step."""
+        if self.has_new_move:
+            self.check_writes()
 
     def check_writes(self):
         """Call this when the controller and the brokers have had their time to react."""

@@ -68,6 +68,8 @@ class World:
         for step in steps:
             if self.trace:
                 self.trace(f"{self.now:4} s  {step}")
+            for referee in self.move_referees:
+                referee.has_new_move = False
             if step.name in ALL_FAULTS:
                 self.brokers[step.number].fault = ALL_FAULTS[step.name]
             elif step.name in ("wait", "load", "min_isr", "move", "move_last"):
@@ -78,8 +80,8 @@ class World:
                 getattr(self, step.name)(self.brokers[step.number])
             if not step.is_hurried:
                 self._react()
-            if not step.is_hurried and step.name in ("move", "cancel") and self.move_referees:
-                self.move_referees[0].check_writes()
+                for referee in self.move_referees:
+                    referee.check_new_move()
         self._heal()
 
     # --- steps: processes and disks. A step that does not apply does nothing, so that any step can be left out.
