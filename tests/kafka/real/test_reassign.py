@@ -26,8 +26,9 @@ from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import for_brokers
-from yakt.ops.brokers.admin import ConfigChange, Operation, Resource
+from yakt.ops.brokers.admin import Config, ConfigChange, Operation, Resource
 from yakt.ops.brokers.cluster_arguments import open_admin
+from yakt.ops.reassign.executor.refusals import MIN_ISR
 from yakt.ops.reassign.sources import assignment_of_cluster, assignment_of_files
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -185,5 +186,33 @@ async def test_replicas_move_and_every_acknowledged_record_stays(
         assert list((await scene.admin.metadata()).topics) == [TOPIC]
         read = await trio.to_thread.run_sync(load.read_all, scene.bootstrap, TOPIC)
     print(f"{len(scene.results.acknowledged)} records were acknowledged, and {len(read)} read back")
+    assert checks.check_results(scene.results, read) == []
+    assert scene.results.refused == {}
+
+
+@pytest.mark.parametrize("version", [NEWEST, OLDEST])
+@BEFORE_RELEASE
+async def test_a_broker_with_single_replicas_is_drained_under_the_clusters_min_isr_of_two(
+    kafka_tools: Callable[[str], Tools], version: str, tmp_path: Path
+) -> None:
+    async def has_clusters_min_isr() -> bool:
+        topic = Resource.topic(TOPIC)
+        found = await scene.admin.describe_configs([topic], (MIN_ISR,))
+        return found[topic] == {MIN_ISR: Config("2", is_own=False)}
+
+    async with running("yakt", kafka_tools(version), tmp_path) as scene:
+        defaults = "--entity-type", "brokers", "--entity-default"
+        await scene.tool("configs", "--alter", *defaults, "--add-config", f"{MIN_ISR}=2")
+        await scene.tool("topics", "--create", "--topic", TOPIC, "--replica-assignment", "11,11")
+        await until(has_clusters_min_isr)
+        async with writing(scene):
+            await scene.wait_written(2000)
+            await scene.reassign("plan", "drain.json", "--drain", "11")
+            said = await scene.reassign("apply", "drain.json", "--throttle", "20KiB")
+            assert "broker 11 is empty" in said
+            assert "min ISR" not in said
+            await scene.wait_applied("drain.json")
+        await until(has_clusters_min_isr)
+        read = await trio.to_thread.run_sync(load.read_all, scene.bootstrap, TOPIC)
     assert checks.check_results(scene.results, read) == []
     assert scene.results.refused == {}

@@ -6,7 +6,7 @@ import trio
 from tests.ops.brokers.tails import Tail, UnevenTail
 from tests.ops.reassign.executor.model_cluster import DOWN, apply, apply_for, later
 from yakt.kafka.error_codes import ErrorCode
-from yakt.ops.brokers.admin import Failure, Resource
+from yakt.ops.brokers.admin import Config, Failure, Resource
 
 LOGS = ("logs", 0)
 
@@ -117,6 +117,28 @@ async def test_a_move_is_cancelled_only_if_records_pile_up_under_min_isr(kafka, 
     assert (kafka.replicas("logs") == [was], run.status) == (is_cancelled, 5 if is_cancelled else 0)
     assert ("it would delete the records" in str(run.of("skipped"))) == is_cancelled
     assert ("only while none of its partitions is offline" in str(run.of("skipped"))) == is_cancelled
+
+
+@pytest.mark.parametrize("is_lowered", [True, False], ids=["YAKt's controllers", "Kafka's controllers"])
+async def test_a_single_replica_is_moved_if_the_controller_lowers_the_inherited_min_isr(
+    kafka, path, nursery, is_lowered
+):
+    describe_configs = kafka.describe_configs
+
+    async def with_min_isr(resources, keys):
+        found = await describe_configs(resources, keys)
+        if "min.insync.replicas" in keys and Resource.topic("logs") in found:
+            is_own = is_lowered and LOGS in kafka.moving
+            found[Resource.topic("logs")]["min.insync.replicas"] = Config("1" if is_own else "2", is_own)
+        return found
+
+    kafka.describe_configs = with_min_isr
+    kafka.create("logs", [1], size=20_000)
+    kafka.plan(path, {LOGS: [2]})
+    later(nursery, 2, lambda: kafka.tails.update({LOGS: Tail(2, write_rate=100)}))
+    run = await apply_for(100, kafka, path)
+    assert (run.status, kafka.replicas("logs")) == ((0, [[2]]) if is_lowered else (5, [[1]]))
+    assert ("under min ISR" in str(run.of("warning"))) != is_lowered
 
 
 async def test_the_last_writes_with_acks_all_before_a_follower_failed_cancel_no_move(kafka, path, nursery):
