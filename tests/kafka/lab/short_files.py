@@ -12,10 +12,9 @@ _NEEDED = ("process.roles", "node.id", "controller.", "listener", "advertised.",
 class ShortFiles:
     """Writes a node's file whenever the node starts. A test can add lines, and choose another release for each node."""
 
-    def __init__(self, sources=SOURCES, line_host="127.0.0.1"):
+    def __init__(self, sources=SOURCES):
         self.sources = dict.fromkeys((1, 2, 3), sources)
         self.added_lines = dict.fromkeys((1, 2, 3), "")
-        self._line_host = line_host
         self._configs = {}
 
     @contextmanager
@@ -35,13 +34,12 @@ class ShortFiles:
 
     def _command(self, path):
         config = self._configs[path.stem]
-        line = config.line.listen
         voters = ", ".join(f'{{ id = {voter.id}, address = "{voter.address}" }}' for voter in config.cluster.voters)
         path.write_text(
             f'cluster = {{ id = "{config.cluster.id}", voters = [{voters}] }}\n'
             f'node = {{ id = {config.node.id}, data = "{config.node.data}" }}\n'
             f'peer = {{ listen = "{config.peer.listen}" }}\n'
-            f'line = {{ listen = "{self._line_host}:{line.port}", advertised = "{line}" }}\n'
+            f'line = {{ listen = "{config.line.listen}" }}\n'
             f'kafka = {{ listen = "{config.kafka.listen}" }}\n'
             f"{self.added_lines[config.node.id]}"
         )
