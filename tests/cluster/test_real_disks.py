@@ -161,6 +161,9 @@ async def with_old_copies(directory):
         machines.copy("data", "old")
 
         await start(cluster, 1, 2, 3)
+        # A restore of metadata without topics would admit no broker.
+        await ok(cluster.node(1), "BROKER REGISTER 12 host=h port=1 alive=true session=600000 timeout=60000")
+        await ok(cluster.node(1), "TOPIC CREATE orders assignment=[[12]] timeout=60000")
         for number in range(50):
             await write(cluster.node(1), f"real{number}")
         leader = await leader_of(cluster, cluster.node(1))

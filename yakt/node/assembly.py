@@ -181,6 +181,7 @@ def build_service(
     keep_driving(driver, nursery)
     foreign = ForeignBrokers(driver, store.foreign_logs, partial(node.confirm, Options()), in_thread)
     node.refused_broker_ids = foreign.refused_ids
+    node.foreign_broker_troubles = foreign.reasons
     observers = Observers(driver, foreign)
     driver.on_commit, driver.on_leader_change = observers.release_all, node.leadership.wake
 

@@ -11,8 +11,8 @@ some node saw the broker earlier, while its log did not fit (`yakt.raft.foreign_
 - A log that ends at an offset which this log has in the same epoch.
 - A log that ends before the start of this trimmed log, in an epoch that is not above the first one here.
 - The log of a broker whose id is registered here, if its last epoch is below every epoch of this trimmed log.
-- An empty log, even if the broker still has partitions.
-- Any log, if `applies` is false.
+- An empty log, even if the broker still has partitions, unless some node saw a foreign log on the same disk.
+- Any log, if `applies` is false. The exception is a restore of an empty cluster: see `judge_in_restored_empty_cluster`.
 
 A broker epoch that this cluster does not know proves nothing either, in a heartbeat or as the previous epoch of a
 registration: a broker that was unregistered sends the same.
@@ -62,6 +62,23 @@ def judge(quorum: Quorum, end: OffsetAndEpoch, *, is_confirmed: bool, is_registe
     # A trimmed log no longer shows who led its early epochs. But if Kafka did, this cluster knows the broker.
     may_be_from_kafka = is_registered and end.epoch < _last_epoch_below(quorum.log, quorum.log.start_offset)
     return Verdict.FITS if may_be_from_kafka else verdict
+
+
+def judge_in_restored_empty_cluster(quorum: Quorum, end: OffsetAndEpoch, *, is_confirmed: bool) -> Verdict:
+    """Judge a broker that is not registered, after a restore or a recovery whose metadata had no topics.
+
+    The source was probably the empty cluster that the nodes had started on empty
+    disks, and a broker that changed to this lineage would delete all of its partitions. So only a log that the broker
+    has fetched since then fits. The restored log starts above all earlier offsets and epochs.
+    """
+    if end.offset == 0:
+        return Verdict.FITS
+
+    log = quorum.log
+    is_from_before = end.offset < log.start_offset and end.epoch < _last_epoch_below(log, log.start_offset)
+    if is_from_before:
+        return Verdict.FOREIGN
+    return _compare(log, quorum.high_watermark, end, is_confirmed=is_confirmed)
 
 
 def _compare(log: RaftLog, committed: Offset, end: OffsetAndEpoch, *, is_confirmed: bool) -> Verdict:

@@ -7,18 +7,19 @@ import pytest
 
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.records import Records
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
+from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST, OLDEST_AND_NEWEST
 from tests.kafka.real.restoring import NODES, restore
 from tests.support.polling import eventually
+from yakt import cli
 from yakt.storage import format as fmt
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 
-def fill(cluster):
+def fill(cluster, *broker_ids):
     """Give each broker the only replica of a topic."""
     records = Records(cluster)
-    for broker_id in cluster.processes.brokers:
+    for broker_id in broker_ids or cluster.processes.brokers:
         cluster.ask(f"TOPIC CREATE on-{broker_id} assignment=[[{broker_id}]] config.min.insync.replicas=1")
         records.produce(f"on-{broker_id}", count=1000)
     return records
@@ -95,6 +96,92 @@ def test_a_running_broker_outlasts_an_empty_cluster_of_a_higher_epoch(kafka_tool
         assert stored(cluster) == before
         cluster.start(*NODES)
         assert_everything_is_served(cluster, records)
+
+
+def launch(cluster, broker_id):
+    """Start a broker that may be refused for a long time."""
+
+    async def start():
+        cluster.broker(broker_id).more["initial.broker.registration.timeout.ms"] = "600000"
+        cluster.processes.start(broker_id)
+
+    cluster.call(start)
+
+
+def wait_for_line(cluster, *words):
+    """Wait until a node logs a line with all these words."""
+
+    def has_line():
+        lines = (line for node in cluster.processes.nodes.values() for line in node.log_path.read_text().splitlines())
+        return any(all(word in line for word in words) for line in lines)
+
+    eventually(has_line, within_s=WAIT_S)
+
+
+@pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
+def test_records_outlast_a_lost_metadata_log_a_new_broker_and_a_restored_empty_backup(kafka_tools, tmp_path, version):
+    """Broker 11 keeps running, broker 12 loses its metadata log, and broker 13 is new."""
+    with running_cluster([version] * 3, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+        cluster.start(11, 12)
+        records = fill(cluster, 11, 12)
+        swap_disks(cluster, keep_in=tmp_path / "lost")
+        cluster.start(*NODES)
+        wait_for_line(cluster, "broker 12 has metadata")
+
+        cluster.kill(12)
+        shutil.rmtree(cluster.broker(12).data[0] / fmt.LOG_DIRECTORY)
+        launch(cluster, 12)
+        launch(cluster, 13)
+        wait_for_line(cluster, "broker 12 has metadata", "broker_log_end=0 ")
+        eventually(
+            lambda: " ".join(cluster.ask("HEALTH").pairs["reasons"]),
+            lambda reasons: "broker 13 has no such metadata, but must wait" in reasons,
+            within_s=WAIT_S,
+        )
+        assert_reported(cluster)
+
+        # A restore forgets the refused disks, so a broker without its log must not be the first to arrive.
+        cluster.pause(12)
+        cluster.pause(13)
+        backup = str(tmp_path / "newest-backup")
+        assert cli.main(["snapshot", "save", backup, "--server", str(cluster.processes.node(1).line_address)]) == 0
+        for node_id in NODES:
+            cluster.kill(node_id)
+        before = stored_epoch(cluster.broker(11))
+        restore(cluster, [backup], tmp_path)
+        assert_reported(cluster)
+        assert stored_epoch(cluster.broker(11)) == before
+
+        for node_id in NODES:
+            cluster.kill(node_id)
+        restore(cluster, [str(cluster.broker(11).data[0])], tmp_path)
+        cluster.start(12, 13)
+        assert_everything_is_served(cluster, records)
+
+
+@BEFORE_RELEASE
+def test_a_discarded_broker_that_the_cluster_does_not_know_joins_with_a_new_meta_properties(kafka_tools, tmp_path):
+    with running_cluster([NEWEST], tmp_path, kafka_tools) as cluster:
+        broker = cluster.broker(11)
+        fill(cluster)
+        swap_disks(cluster, keep_in=tmp_path / "given-up")
+        cluster.start(*NODES)
+        assert_reported(cluster)
+
+        cluster.kill(11)
+        (broker.data[0] / fmt.LOG_DIRECTORY).rename(tmp_path / "old-metadata")
+        launch(cluster, 11)
+        wait_for_line(cluster, "broker 11 has metadata", "broker_log_end=0 ", "needs a new meta.properties")
+
+        cluster.kill(11)
+        (broker.data[0] / fmt.LOG_DIRECTORY).rename(tmp_path / "empty-metadata")
+        (broker.data[0] / fmt.META_PROPERTIES).rename(tmp_path / "old-meta.properties")
+        words = ("--ignore-formatted", "--cluster-id", broker.cluster_id, "--config", str(broker.properties_path))
+        formatted = cluster.tools().run("storage", "format", *words)
+        assert formatted.status == 0, formatted
+        assert (broker.data[0] / fmt.META_PROPERTIES).exists()
+        cluster.start(11)
+        assert_everything_is_served(cluster, Records(cluster))
 
 
 @BEFORE_RELEASE

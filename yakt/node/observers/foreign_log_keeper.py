@@ -32,6 +32,8 @@ class ForeignLogKeeper:
     ) -> None:
         self.send: Callable[[ForeignLogsReport], None] = lambda _: None
         """Sends a report to every connected node."""
+        self.changed_at = driver.environment.now()
+        """When the entries were loaded, or have last changed."""
         self._driver = driver
         self._file = file
         self._in_thread = in_thread
@@ -80,6 +82,7 @@ class ForeignLogKeeper:
         self._needs_sending.set()
 
     def _on_change(self) -> None:
+        self.changed_at = self._driver.environment.now()
         self._needs_saving.set()
         self._needs_sending.set()
 
