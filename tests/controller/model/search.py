@@ -127,6 +127,7 @@ MOVES = (
     "stop {d}, move {r}", "repair {d}", "start {d}", "{fault} {d}", "kill {d}, fence {d}", "stop {b}, wipe {b}",
     "kill {a}, fence {a}, wipe {a}", "stop {b}, stop {c}, move {r}", "failover", "stop {b}, move {d}+{b}+{c}",
     "stop {b}, slow {c}, move {a}+{c}+{d}", "stop {b}, trail {b}, start {b}", "delay {a}, move {r}, cancel",
+    "kill {a}, fence {a}, enable_elr",
 )  # fmt: skip
 """The theme of every history with reassignments. The role d starts without a replica, and r and q are drawn lists."""
 

@@ -11,6 +11,7 @@ from tests.controller.model.referee import Referee
 from tests.controller.model.sign_referee import SignReferee
 from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
+from yakt.metadata.features import ELR_VERSION
 from yakt.metadata.records import NO_LEADER
 
 UNFLUSHED_RECORDS = 4
@@ -265,6 +266,13 @@ class World:
     def _store_min_isr(self):
         entity = Entity("broker", "") if self.setup.inherits else Entity("topic", "t")
         self.do(c.SetConfigs(entity, ((MIN_ISR, str(self.configured_min_isr)),)))
+
+    def enable_elr(self):
+        """Without a stored default of min ISR, the controller would refuse the feature."""
+        if self.setup.inherits and not self.setup.elr:
+            self.setup = self.setup._replace(elr=1)
+            answer = self.do(c.SetFeatures((c.FeatureChange(ELR_VERSION, 1),)))
+            assert answer is not None
 
     def move(self, replicas):
         """Reassign the first partition. That replaces a move in progress, and can grow or shrink the partition."""
