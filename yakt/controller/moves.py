@@ -29,7 +29,9 @@ from yakt.metadata.records import NO_LEADER, ConfigRecord, PartitionChangeRecord
 from yakt.metadata.rows import TOPIC_CONFIG, PartitionKey, PartitionRow, TopicRow
 
 PAUSE_S = 1.0
-"""The time between two rounds."""
+"""The shortest time between two rounds."""
+READS_PER_S = 20_000
+"""With more moving partitions, the pause grows, so that the rounds take only some 6 % of a core."""
 RECORD_COST = 5
 """Changing a topic's config takes about as long as reading this many partitions."""
 
@@ -73,14 +75,16 @@ class MoveWork:
             self._due_at = Instant(now + PAUSE_S)
             raise
         if not self._unread and not self._unsettled:
-            self._due_at = Instant(now + PAUSE_S if self._has_work() else math.inf)
+            pause_s = max(PAUSE_S, len(self._state.partitions.keys_having(REASSIGNING)) / READS_PER_S)
+            self._due_at = Instant(now + pause_s if self._has_work() else math.inf)
 
     def lower_for_begun_moves(self) -> None:
         """Store the values that the newest moves need, or a piece of them."""
         state = self._state
         context = self._context
         begun = context.begun_moves
-        self._due_at = min(self._due_at, Instant(context.now + PAUSE_S))
+        if self._due_at == math.inf:
+            self._due_at = Instant(context.now + PAUSE_S)
 
         minimums = inherited_minimums(state, context.settings)
         values: dict[str, int] = {}
