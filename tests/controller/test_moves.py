@@ -121,7 +121,7 @@ def test_a_cancellation_does_not_delete_a_copy_that_min_isr_needs(is_new_replica
     set_isr(cluster, 11, 13)
     if not is_new_replica_running:
         cluster.do(c.FenceBroker(13))
-    with pytest.raises(RefusedError, match=r"fewer than 2 copies .* \[12\] are out of sync"):
+    with pytest.raises(RefusedError, match=r"fewer copies .* \[12\] are out of sync"):
         cluster.do(c.CancelReassignment("t", 0))
 
     if remedy == "wait":
