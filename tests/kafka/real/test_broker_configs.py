@@ -197,6 +197,8 @@ def test_a_mistyped_retention_is_refused_and_old_records_survive(alone):
         return consumer.get_watermark_offsets(confluent_kafka.TopicPartition(topic, 0), WAIT_S)
 
     alone.ask(f"CONFIG SET broker/ log.retention.ms={30 * DAY_MS}")
+    # A broker that fetches both changes at once serves the topic before it applies the config.
+    eventually(lambda: described(alone)["log.retention.ms"].value == str(30 * DAY_MS))
     alone.ask("TOPIC CREATE kept partitions=1")
     write_old("kept")
     with pytest.raises(RefusedError, match="Invalid value 60d"):

@@ -68,6 +68,7 @@ def test_the_advice_keeps_the_minimum_and_the_records(kafka_tools, tmp_path):
         in_file["min.insync.replicas"] = "2"
         cluster.start(BROKER)
         cluster.ask(f"CONFIG SET broker/ log.retention.ms={60 * DAY_MS}")
+        eventually(lambda: described(cluster)["log.retention.ms"].value == str(60 * DAY_MS))
 
         listed = cluster.ask("FEATURE LIST").pairs
         assert "warning" not in cluster.ask(listed["hint"]).pairs
@@ -131,6 +132,7 @@ def test_a_tuned_broker_keeps_the_stored_min_isr_and_retention_when_it_restarts(
         in_file |= {"log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "2000"}
         cluster.start(BROKER)
         cluster.ask(f"CONFIG SET broker/ log.retention.ms={60 * DAY_MS} min.insync.replicas=2")
+        eventually(lambda: described(cluster)["log.retention.ms"].value == str(60 * DAY_MS))
         write_old(cluster, "kept")
 
         # The user doubles each pool for as long as that succeeds.
