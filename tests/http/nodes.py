@@ -161,8 +161,12 @@ until = partial(eventually, within_s=60, ignoring=(OSError, http.client.HTTPExce
 
 @contextlib.contextmanager
 def open_nodes(directory: Path, count: int = 3, **changes: Any) -> Iterator[Nodes]:
-    """A cluster whose nodes have all reached the leader. `changes` are values of the configuration, by table."""
+    """A cluster whose nodes have all reached the leader. `changes` are values of the configuration, by table.
+
+    The cluster has Kafka's min ISR of 1, so that a test chooses which partitions fall under their min ISR.
+    """
     changes.setdefault("quorum", PATIENT)
+    changes.setdefault("controller", {"min_insync_replicas": 1})
     configs = [
         attrs.evolve(one, **{table: attrs.evolve(getattr(one, table), **change) for table, change in changes.items()})
         for one in dev_configs(directory, nodes=count, base_port=0)

@@ -142,4 +142,7 @@ async def test_the_advice_of_serve_and_recover_brings_the_cluster_back(tmp_path,
         await start(cluster, 1)
         async with open_client(str(node.line_address)) as client:
             await client.ask_line("TOPIC DELETE later")
-            assert [row.pairs["value"] for row in (await client.ask_line("CONFIG GET broker/")).rows] == ["-1"]
+            stored = {
+                row.pairs["key"]: row.pairs["value"] for row in (await client.ask_line("CONFIG GET broker/")).rows
+            }
+            assert stored == {"log.retention.ms": "-1", "min.insync.replicas": "2"}
