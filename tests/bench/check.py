@@ -20,6 +20,7 @@ COMMANDS = {"check": TROUBLE, "partition list": DONE}
 
 
 def fill(client, partitions, topics):
+    client.ask_line("CONFIG DELETE broker/ min.insync.replicas")  # Every topic then has a finding.
     for broker in range(11, 11 + BROKERS):
         client.ask("BROKER REGISTER", broker, host="b", port=1, rack=f"r{broker % 3}", session=3_600_000, alive=True)
     for number in range(topics):

@@ -16,6 +16,7 @@ from yakt.lab.bench.cluster import own_cluster
 from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.secure import secured
 from yakt.logfiles.state import load_image
+from yakt.metadata.rows import BROKER_CONFIG
 
 
 class OwnClusterStartedError(Exception):
@@ -115,4 +116,6 @@ def test_a_running_cluster_is_named_and_left_as_it_was(tmp_path: Path, capsys: p
     assert f"loading the cluster at {server}" in output.err
     assert all(run["replies"] > 0 for run in json.loads(output.out)["runs"])
     image = load_image(nodes.configs[0].node.data)
-    assert len(image.configs) == len(image.partitions) == len(image.brokers) == 0
+    assert len(image.partitions) == len(image.brokers) == 0
+    assert len(image.configs) == 1
+    assert image.config(BROKER_CONFIG, "", "min.insync.replicas") == "2"
