@@ -30,6 +30,13 @@ ONE_REPLICA = {
 }
 
 
+def files_for(broker_count):
+    """Short files, with the one line that a cluster with fewer than three brokers needs."""
+    files = ShortFiles()
+    files.added_lines = dict.fromkeys(files.added_lines, f"[controller]\ndefault_replication = {broker_count}\n")
+    return files
+
+
 def levels_of(cluster):
     return {row.pairs["name"]: row.pairs["level"] for row in cluster.ask("FEATURE LIST").rows if row.pairs["level"]}
 
@@ -179,7 +186,7 @@ def test_records_survive_the_lost_disk_of_the_last_in_sync_replica(cluster, rele
 @pytest.mark.parametrize("count", [1, pytest.param(2, marks=BEFORE_RELEASE)])
 @pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
 def test_fewer_brokers_take_writes_groups_and_transactions(kafka_tools, tmp_path, version, count):
-    with ShortFiles().running([version] * count, tmp_path, kafka_tools) as cluster:
+    with files_for(count).running([version] * count, tmp_path, kafka_tools) as cluster:
         for broker in cluster.processes.brokers.values():
             broker.more |= ONE_REPLICA
         cluster.start(*cluster.processes.brokers)
@@ -202,7 +209,7 @@ def test_fewer_brokers_take_writes_groups_and_transactions(kafka_tools, tmp_path
 @BEFORE_RELEASE
 @pytest.mark.parametrize("version", [OLDEST, *BETWEEN, NEWEST])
 def test_only_newer_brokers_leave_the_factor_of_an_automatic_topic_to_the_nodes(kafka_tools, tmp_path, version):
-    with ShortFiles().running([version] * 2, tmp_path, kafka_tools) as cluster:
+    with files_for(2).running([version] * 2, tmp_path, kafka_tools) as cluster:
         cluster.start(11, 12)
         Records(cluster).produce("automatic", count=1)
         leaves_it = parse_release(version) >= parse_release("4.3")
