@@ -90,6 +90,16 @@ def test_min_isr_returns_as_soon_as_enough_replicas_are_in_sync_and_falls_again_
     assert partition(cluster).elr == ()  # The leader now acknowledges records that broker 12 lacks.
 
 
+def test_nobody_stays_eligible_when_the_value_gives_way_to_a_lower_one_of_the_cluster():
+    cluster = moving_cluster(3)
+    cluster.topic("t", [11, 12])
+    move(cluster, 13)
+    run(cluster, f"CONFIG SET broker/ {MIN_ISR}=1", "BROKER FENCE 12")
+    assert (own_min_isr(cluster), partition(cluster).elr) == ("0002", (12,))
+    cluster.wait(PAUSE_S)
+    assert (own_min_isr(cluster), partition(cluster).elr) == (None, ())
+
+
 def test_min_isr_returns_only_when_the_last_partition_of_the_topic_is_copied():
     cluster = moving_cluster()
     cluster.topic("t", [11], [12])

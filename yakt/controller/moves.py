@@ -11,7 +11,7 @@ A move that has just begun does not wait for a round. Its value follows in the s
 """
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from yakt.controller import eligible_leaders
 from yakt.controller.decision import DecisionContext
@@ -100,8 +100,9 @@ class MoveWork:
                 room -= _cost(state, row.topic)
             values[row.topic] = min(value, values.get(row.topic, value))
 
+        # Another partition of the topic may need a still lower value, so only a round raises one.
         falling = {topic: value for topic, value in values.items() if value < (_stored(state, topic) or math.inf)}
-        self._store(falling, {}, begun=keys.union(begun))
+        self._store(falling, begun=keys.union(begun))
 
     def _has_work(self) -> bool:
         return bool(self._may_inherit or self._has_lowered or self._state.partitions.keys_having(REASSIGNING))
@@ -164,8 +165,7 @@ class MoveWork:
     def _settle_piece(self) -> None:
         state = self._state
         minimums = inherited_minimums(state, self._context.settings)
-        falling: dict[str, int] = {}
-        rising: dict[str, int | None] = {}
+        values: dict[str, int | None] = {}
         room = LOOKUP_MAX
         while self._unsettled and room > 0:
             topic = self._unsettled.pop()
@@ -176,8 +176,8 @@ class MoveWork:
 
             if topic not in self._needs:
                 if stored is not None:
-                    rising[topic] = None
-                    room -= RECORD_COST
+                    values[topic] = None
+                    room -= _cost(state, topic)
                 continue
 
             # Commands have been decided since the first stage. If they have ended the need, the next round decides.
@@ -185,34 +185,31 @@ class MoveWork:
             row = state.partitions.get(key)
             if value == stored or row is None or self._note_need(row, minimums) != value:
                 continue
-            if stored is None or value < stored:
-                falling[topic] = value
-            else:
-                rising[topic] = value
+            values[topic] = value
             room -= _cost(state, topic)
-        self._store(falling, rising, begun=set())
+        self._store(values, begun=set())
 
-    def _store(self, falling: dict[str, int], rising: dict[str, int | None], *, begun: set[PartitionKey]) -> None:
+    def _store(self, values: Mapping[str, int | None], *, begun: set[PartitionKey]) -> None:
         """Write these values of topics; None deletes one. The moves of the partitions `begun` are in the same batch."""
         state = self._state
         context = self._context
 
         # A leader that was under the old min ISR acknowledges writes again, which its eligible replicas will lack.
+        # Even a deletion can lower min ISR, if a user has changed the inherited value meanwhile.
         minimums = inherited_minimums(state, context.settings)
-        stopped = [row for topic in falling for row in _led_partitions(state, topic) if len(row.isr) < minimums.of(row)]
-        resuming = [row for row in stopped if len(row.isr) >= falling[row.topic]]
+        stopped = [row for topic in values for row in _led_partitions(state, topic) if len(row.isr) < minimums.of(row)]
+        resuming = [row for row in stopped if len(row.isr) >= (values[row.topic] or minimums.inherited(row))]
         records: list[Record] = [eligible_leaders.set_elr(row, (), ()) for row in resuming if row.elr]
-        records += [_config_record(topic, value) for topic, value in falling.items()]
-        self._has_lowered |= dict.fromkeys(falling)
-        self._write(records, "a move must not raise min ISR while it copies")
+        records += [_config_record(topic, value) for topic, value in values.items()]
+        self._has_lowered |= dict.fromkeys(values)
+        self._write(records, "min ISR is lowered only while new replicas are copied")
 
-        # Until that leader has learned the new value, a follower can still join its ISR without the backlog.
+        # Leaders use the old value until they have fetched the new one. So a follower can still join without the
+        # backlog after a fall, and must not become eligible after a rise.
         for row in resuming:
             if row.key not in begun:
                 context.demoter.catch_ups.start(row, context.now)
-
-        self._write([_config_record(topic, value) for topic, value in rising.items()], "the new replicas are copied")
-        for topic in rising:
+        for topic in values:
             context.min_isr_changes.note((TOPIC_CONFIG, topic), context.next_offset - 1)
 
 
@@ -233,7 +230,7 @@ def _topic(state: State, name: str) -> TopicRow:
 
 
 def _cost(state: State, topic: str) -> int:
-    """The cost of lowering a topic's value, as a number of partitions."""
+    """The cost of changing a topic's value, as a number of partitions."""
     return RECORD_COST + _topic(state, topic).partitions
 
 

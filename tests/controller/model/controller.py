@@ -21,6 +21,8 @@ PORT = 9092
 TICK_S = 4
 """Time passes in ticks, each with one heartbeat. A tick is under half a session, so that no heartbeat is late."""
 DEMOTION_MS = 20_000
+UNCLEAN_INTERVAL_S = 100
+"""A move does not elect uncleanly. So a history with moves awaits the periodic election, at this interval."""
 MIN_ISR = "min.insync.replicas"
 _ORIGIN = Origin(by="model")
 _OPTIONS = Options()
@@ -83,6 +85,7 @@ class YaktController:
             cluster_id=CLUSTER_ID,
             min_insync_replicas=1,
             preferred_election_interval_s=world.setup.preferred_interval_s,
+            unclean_election_interval_s=UNCLEAN_INTERVAL_S if world.setup.spare else 300,
             demote_brokers_on=world.setup.enabled_signs,
             demotion_ms=DEMOTION_MS,
         )

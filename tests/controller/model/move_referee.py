@@ -46,7 +46,7 @@ class MoveReferee:
             return
         metadata = self.world.versions[-1]
         working = {one for one in before.isr + row.isr if self._works(one)}
-        is_at_min_isr = len(row.isr) >= metadata.min_isr_of(row)
+        is_at_min_isr = len(row.isr) >= min(metadata.min_isr_of(row), self.world.configured_min_isr)
         if not is_at_min_isr and len(working) >= metadata.min_isr_of(before):
             raise ViolationError("a move has deleted a replica that the partition needed for writes with acks=all")
 

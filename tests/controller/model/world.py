@@ -3,7 +3,7 @@
 from itertools import count
 
 from tests.controller.model.broker import ALL_FAULTS, HEALTHY, Broker
-from tests.controller.model.controller import MIN_ISR, TICK_S, YaktController
+from tests.controller.model.controller import MIN_ISR, TICK_S, UNCLEAN_INTERVAL_S, YaktController
 from tests.controller.model.history import ViolationError
 from tests.controller.model.losses import Ledger
 from tests.controller.model.move_referee import MoveReferee, check_min_isr
@@ -358,13 +358,16 @@ class World:
                 self.stop(broker)
             self.start(broker)
         self._react()
-        deadline = self.now + HEALING_S
+        may_await_election = self.setup.spare and self.setup.unclean
+        operator_acts_at = self.now + (UNCLEAN_INTERVAL_S + TICK_S if may_await_election else 0)
+        deadline = operator_acts_at + HEALING_S
         while problem := self._find_problem():
             if self.now >= deadline:
                 raise ViolationError(f"after healing, {problem}")
             self._tick()
             are_active = self.versions[-1].active == {one: broker.epoch for one, broker in self.brokers.items()}
-            if are_active and not any(broker.refused_reports for broker in self.brokers.values()):
+            have_reported = not any(broker.refused_reports for broker in self.brokers.values())
+            if are_active and have_reported and self.now >= operator_acts_at:
                 self._elect_by_hand()
 
     def _elect_by_hand(self):
