@@ -5,8 +5,8 @@
 Kafka's part is RandomOperations.java, which runs the classes of Kafka's controller in a JVM, without log and network.
 
 YAKt keeps the ELR of offline partitions when min.insync.replicas changes, and its unclean elections avoid replicas that
-are being added. It also raises the partition epoch when it refuses a new member of an ISR. All three are turned off
-here, because they would end most comparisons early.
+are being added. It also raises the partition epoch when it refuses a new member of an ISR, and guards reassignments.
+All that is turned off here, because it would end most comparisons early.
 
 Long runs meet differences that are meant to be:
 
@@ -26,7 +26,7 @@ import sys
 import tempfile
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -35,7 +35,8 @@ import attrs
 import msgspec
 
 from tests.controller.cluster import SETTINGS, Cluster
-from yakt.controller import eligible_leaders, leader_election, partitions
+from yakt.controller import assignments, eligible_leaders, leader_election, moves, partitions
+from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid
 from yakt.lab.dev.releases import TRIED, Release, find_release
@@ -114,7 +115,21 @@ def unclean_elections_as_in_kafka():
     return patch.object(leader_election, "choose_unclean", lambda _row, available, **_: available[0])
 
 
+@contextmanager
+def moves_as_in_kafka():
+    """Patches with which a reassignment lowers no min ISR, keeps unfinished copies, and is never held back."""
+    with (
+        patch.object(moves, "needed_value", lambda *_: None),
+        patch.object(moves.MoveWork, "_complete", lambda *_: None),
+        patch.object(PartitionChangeBuilder, "_is_completion_harmful", lambda *_: False),
+        patch.object(assignments, "awaited_before_cancelling", lambda *_: ()),
+        patch.object(assignments, "_unfinished_copies", lambda _: set()),
+    ):
+        yield
+
+
 @unclean_elections_as_in_kafka()
+@moves_as_in_kafka()
 @patch.object(eligible_leaders, "KEPT_MAX", 0)
 @patch.object(partitions, "_is_late_copy_harmful", lambda *_: False)
 def compare(told: Iterable[Step]) -> Comparison:

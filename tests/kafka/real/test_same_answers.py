@@ -13,7 +13,7 @@ from unittest import mock
 import msgspec
 import pytest
 
-from tests.kafka.lab.random_operations import unclean_elections_as_in_kafka
+from tests.kafka.lab.random_operations import moves_as_in_kafka, unclean_elections_as_in_kafka
 from tests.kafka.lab.releases import NEWEST
 from tests.kafka.lab.tools import Tools
 from tests.kafka.lab.twins import BROKERS, CONTROLLER_ID, Twins, running_twins
@@ -50,7 +50,7 @@ async def test_kafkas_controller_gives_the_same_answers(kafka_tools: Callable[[s
         with mock.patch.object(restart_safety, "check_change"):  # Kafka's controller stores any size and any class.
             await _compare_configs(twins, Random(1))
         await _compare_chosen_changes(twins)
-        with unclean_elections_as_in_kafka():
+        with unclean_elections_as_in_kafka(), moves_as_in_kafka():
             await _compare_partitions(twins, Random(2))
         await _compare_mutation_quotas(twins, Random(3))
         theirs, ours = load_image(twins.data), twins.server.service.image
