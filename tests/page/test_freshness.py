@@ -227,6 +227,7 @@ def test_a_restricted_user_sees_hidden_changes_in_a_forecast_and_the_end_of_the_
         node = nodes[0]
         until(lambda: lines("HEALTH")[-1].get("ready"))
         may_view = "cluster/ principal=User:alice operation=DESCRIBE"
+        run(admin, "CONFIG DELETE broker/ min.insync.replicas")
         run(admin, *BROKERS, ORDERS, "TOPIC CREATE secret assignment=[[11,12]]", "SCRAM SET alice password=apple-pie")
         run(admin, f"ACL ADD {may_view}", "ACL ADD topic/orders principal=User:alice operation=DESCRIBE")
         login = {"username": "alice", "password": "apple-pie"}
