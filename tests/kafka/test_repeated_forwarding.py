@@ -25,7 +25,7 @@ DENIED = {29}
 
 def changing(resource_type, name, key, value):
     resource = configs.IncrementalAlterConfigsResource(
-        resource_type, name, (configs.IncrementalAlterConfig(key, 0, value),)
+        resource_type, name, (configs.IncrementalAlterConfig(key, 1 if value is None else 0, value),)
     )
     return apis.INCREMENTAL_ALTER_CONFIGS, 1, configs.IncrementalAlterConfigsRequest((resource,))
 
