@@ -79,7 +79,8 @@ async def test_reassignments_of_one_request_are_written_together(server: KafkaSe
         ),
     )
     assert [part.error_code for part in answer.responses[0].partitions] == [0, 0, 3]
-    assert [len(operation) for operation in server.operations_since(since)] == [2]
+    moves, lowered_min_isr = server.operations_since(since)
+    assert (len(moves), len(lowered_min_isr)) == (2, 1)
 
 
 async def test_a_reassignment_is_listed_changed_and_cancelled(server: KafkaServer) -> None:

@@ -86,7 +86,7 @@ PARTITIONS = (
         ),
         reply=("offset", "adding", "removing", "done"),
         notes=(
-            "The reassignment is complete when the new replicas are in sync.",
+            "The reassignment is complete when the new replicas are in sync, and removing the old ones is safe.",
             "Another PARTITION REASSIGN replaces a reassignment that is still in progress.",
         ),
         examples=(
