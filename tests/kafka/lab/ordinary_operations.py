@@ -301,8 +301,13 @@ class History:
 
         # Until a broker has applied the size, it compares the next one with the old size.
         for broker in (f"broker/{broker_id}" for broker_id in BROKERS):
-            expected = str(self._pool_size(broker, key))
-            eventually(partial(self._clients.ask, "describe-config", broker, key), expected.__eq__)
+            self._wait_until_applied(broker, key, self._pool_size(broker, key))
+
+    def _wait_until_applied(self, entity: str, key: str, value: int) -> None:
+        def applied() -> str:
+            return f"{entity} has {key}={self._clients.ask('describe-config', entity, key)}"
+
+        eventually(applied, lambda said: said.endswith(f"={value}"))
 
     def _change_config(self) -> None:
         """Set a config, and delete a pool's size if one is stored."""
@@ -406,8 +411,7 @@ class History:
         # A move whose only source was on the lost disk cannot end, so its topic may keep a lower min ISR.
         still_moving = {partition.topic for partition in lost if is_moving(rows[partition])}
         for topic in sorted({partition.topic for partition in self._clients.partitions} - still_moving):
-            min_isr = partial(self._clients.ask, "describe-config", f"topic/{topic}", MIN_ISR)
-            eventually(min_isr, lambda applied: applied == "2")
+            self._wait_until_applied(f"topic/{topic}", MIN_ISR, 2)
 
 
 def _without(lost: Collection[Partition], rows):
