@@ -188,6 +188,14 @@ def test_a_topic_policy_does_not_keep_a_partition_from_getting_more_replicas():
     assert own_min_isr(copying(11, 12, 13, topic_policies=(policy,))) == "0001"
 
 
+def test_a_move_does_not_let_a_user_store_a_min_isr_that_a_policy_forbids():
+    policy = TopicPolicy(topics=("*",), configs=(ConfigRule(MIN_ISR, least=2),))
+    cluster = copying(11, 12, 13, topic_policies=(policy,))
+    with pytest.raises(RefusedError, match="Topic policy 1"):
+        run(cluster, f"CONFIG SET topic/t {MIN_ISR}=1")
+    run(cluster, "CONFIG SET topic/t segment.ms=60000", f"CONFIG DELETE topic/t {MIN_ISR}")
+
+
 # --- users and tools
 
 
