@@ -121,7 +121,7 @@ def test_a_cancellation_does_not_delete_a_copy_that_min_isr_needs(is_new_replica
     set_isr(cluster, 11, 13)
     if not is_new_replica_running:
         cluster.do(c.FenceBroker(13))
-    with pytest.raises(RefusedError, match=r"fewer copies .* \[12\] are out of sync"):
+    with pytest.raises(RefusedError, match=r"fewer copies .* \[12\] are out of sync") as refusal:
         cluster.do(c.CancelReassignment("t", 0))
 
     if remedy == "wait":
@@ -129,9 +129,11 @@ def test_a_cancellation_does_not_delete_a_copy_that_min_isr_needs(is_new_replica
         cluster.do(c.CancelReassignment("t", 0))
         assert partition(cluster).replicas == (11, 12)
     else:
-        move(cluster, 11, 15)
-        set_isr(cluster, *partition(cluster).isr, 15)
-        assert partition(cluster).replicas == (11, 15)
+        assert "reassign the partition to [11,13] and any other brokers" in refusal.value.message
+        move(cluster, 11, 13, 15)
+        cluster.do(c.HeartbeatBroker(13))
+        set_isr(cluster, 11, 13, 15)
+        assert partition(cluster).replicas == (11, 13, 15)
 
 
 @pytest.mark.parametrize(("replicas", "isr"), [((11, 12, 13), (11,)), ((11,), (11, 14)), ((11, 12, 13), (11, 12, 14))])
@@ -157,6 +159,15 @@ def test_a_move_that_is_replaced_and_cancelled_leaves_the_original_replicas(repl
     cluster.wait(PAUSE_S)
     row = partition(cluster)
     assert (set(row.replicas), row.isr, own_min_isr(cluster)) == (set(replicas), replicas, None)
+
+
+def test_a_replaced_move_also_drops_a_finished_copy_if_the_old_replicas_reach_min_isr():
+    cluster = with_topic(11, 12, 13)
+    move(cluster, 11, 14, 15)
+    set_isr(cluster, 11, 12, 13, 14)
+    move(cluster, 11, 12, 15)
+    cluster.do(c.CancelReassignment("t", 0))
+    assert (partition(cluster).replicas, partition(cluster).isr) == ((11, 12, 13), (11, 12, 13))
 
 
 @pytest.mark.parametrize("state", ["in sync", "eligible", "offline"])

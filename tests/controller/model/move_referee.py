@@ -33,11 +33,16 @@ class MoveReferee:
                 self.old = set(row.replicas)
 
     def _note_move(self, before, wanted):
-        """A copy that the new move does not want may stay if it is complete, or if nobody can know that."""
+        """A copy that the new move does not want may stay if it leads, or if the records may need it."""
         self.was_moved = True
         self.has_new_move = True
         unwanted = set(before.replicas) - set(wanted)
-        self.old |= unwanted if before.leader == NO_LEADER else unwanted.intersection(before.isr + before.elr)
+        if before.leader == NO_LEADER:
+            self.old |= unwanted
+        elif len(set(before.isr) - set(before.adding)) < self.world.configured_min_isr:
+            self.old |= unwanted.intersection(before.isr + before.elr)
+        else:
+            self.old |= unwanted & {before.leader}
 
     def _check_removal(self, before, command):
         """Deleting replicas must not be what takes the partition under min ISR."""

@@ -123,7 +123,7 @@ def moves_as_in_kafka():
         patch.object(moves.MoveWork, "_complete", lambda *_: None),
         patch.object(PartitionChangeBuilder, "_is_completion_harmful", lambda *_: False),
         patch.object(assignments, "awaited_before_cancelling", lambda *_: ()),
-        patch.object(assignments, "_unfinished_copies", lambda _: set()),
+        patch.object(assignments, "_dispensable_copies", lambda *_: set()),
     ):
         yield
 
