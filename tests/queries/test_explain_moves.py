@@ -46,3 +46,14 @@ def test_a_move_that_waits_for_an_old_replica_names_it_and_advises_no_cancellati
     assert "PARTITION CANCEL" not in explained(cluster)
     with pytest.raises(RefusedError):
         run(cluster, "PARTITION CANCEL t:0")
+
+
+def test_a_lowered_min_isr_is_explained_at_every_partition_of_the_topic_until_the_move_is_cancelled():
+    cluster = moving_cluster()
+    cluster.topic("t", [11, 12, 13], [11, 12, 13])
+    move(cluster, 11, number=1)
+    move(cluster, 11, 14, number=1)
+    assert "the controller lowers the min ISR" in explained(cluster)
+    run(cluster, "PARTITION CANCEL t:1")
+    cluster.wait(PAUSE_S)
+    assert "the controller lowers the min ISR" not in explained(cluster)

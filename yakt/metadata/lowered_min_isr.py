@@ -8,6 +8,10 @@ import re
 
 _ZEROS = "000"
 _LOWERED = re.compile(rf"{_ZEROS}[1-9][0-9]*")
+LOWERED_NOTE = (
+    "While new replicas are copied, the controller lowers the min ISR of all partitions of their topic. "
+    "To get it back, let that reassignment finish, or cancel it."
+)
 
 
 def lowered_value(min_isr: int) -> str:
