@@ -194,6 +194,14 @@ def test_the_advice_leads_to_the_refused_size(cluster):
     run(cluster, f"forwarded all {key}=8")  # A broker whose file has 4 accepts that.
 
 
+def test_the_advice_gives_the_order_in_which_stored_sizes_can_be_deleted(cluster):
+    run(cluster, "forwarded all num.io.threads=32")
+    run(cluster, "forwarded 7 num.io.threads=16")
+    assert "Delete the default for all brokers before" in refusal(cluster, "forwarded 7 num.io.threads")
+    run(cluster, "forwarded all num.io.threads")
+    run(cluster, "forwarded 7 num.io.threads")
+
+
 def test_a_refusal_shows_no_value_that_may_be_secret(cluster):
     assert "hunter2" not in refusal(cluster, f"typed all {ENV} log.roll.ms=hunter2${{e:A}}")
 

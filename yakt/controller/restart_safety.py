@@ -203,7 +203,7 @@ def _leaps(old: _Stored, new: _Stored, known: set[_Misfit]) -> Iterator[_Misfit]
 def _resize_in_files(key: str, size: int) -> str:
     return (
         f"Instead, delete any stored value of {key[:200]}, write {key[:200]}={size} into the brokers' files, and "
-        "restart the brokers one at a time"
+        "restart the brokers one at a time. Delete the default for all brokers before the value of a single one"
     )
 
 

@@ -367,9 +367,9 @@ def replication_warnings(layout: Layout) -> Iterator[str]:
     if layout.replicas > len(layout.first_brokers):
         brokers = "one broker" if len(layout.first_brokers) == 1 else "two brokers"
         yield (
-            f"The cluster began with {brokers}, and its older topics keep their replicas. Run `yakt check "
-            "--bootstrap-server`, and follow its advice on replicas. Then run `yakt init DIR --update`, which raises "
-            "the factors in the older brokers' files, for the topics that they create."
+            f"The cluster began with {brokers}, and its older topics keep their replicas. Run `yakt check`, and "
+            "follow its advice on replicas. Then run `yakt init DIR --update`, which raises the factors in the older "
+            "brokers' files, for the topics that they create."
         )
 
 
