@@ -202,6 +202,22 @@ def test_the_advice_gives_the_order_in_which_stored_sizes_can_be_deleted(cluster
     run(cluster, "forwarded 7 num.io.threads")
 
 
+@pytest.mark.parametrize("protection", ["min.insync.replicas=2", "log.retention.ms=-1"])
+@pytest.mark.parametrize(("first", "second"), [("all", "all"), ("7", "7"), ("all", "7")])
+def test_a_pool_cannot_be_halved_twice_while_stored_configs_protect_records(cluster, protection, first, second):
+    run(cluster, f"forwarded all {protection}")
+    run(cluster, f"forwarded {first} num.io.threads=4")
+    assert "write num.io.threads=2 into" in refusal(cluster, f"forwarded {second} num.io.threads=2")
+    run(cluster, f"forwarded {first} num.io.threads")
+    run(cluster, f"forwarded {second} num.io.threads=2")  # A broker whose file has 2 accepts that.
+
+
+def test_stored_configs_that_protect_records_leave_a_way_back_from_any_size(cluster):
+    run(cluster, "stored all min.insync.replicas=2 num.replica.fetchers=8 num.io.threads=1")
+    for step in "num.replica.fetchers=4 num.io.threads=2", "num.replica.fetchers=2 num.io.threads=4":
+        run(cluster, f"forwarded all {step}")
+
+
 def test_a_refusal_shows_no_value_that_may_be_secret(cluster):
     assert "hunter2" not in refusal(cluster, f"typed all {ENV} log.roll.ms=hunter2${{e:A}}")
 

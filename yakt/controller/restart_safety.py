@@ -7,10 +7,11 @@ of its file. Such a value is a *misfit*. The nodes cannot read the brokers' file
 Only a misfit that the change itself creates is refused. Values that were stored earlier block no other change.
 
 A broker checks a request before it forwards it, but only against the values with which it runs. So a forwarded request
-is trusted, except in two cases:
+is trusted, except in three cases:
 
 - A thread pool grows, and the broker may have compared the size with a stored one instead of the one in its file.
-  A pool may always shrink: Kafka's tools have no override, and can leave a large stored size only by halving it.
+- A pool shrinks from a stored size to less than half of Kafka's default, while stored configs protect records. Any
+  other shrinking is accepted: Kafka's tools have no override, and can leave a large stored size only by halving it.
 - New defaults conflict with the configs of a single broker, which the forwarding broker does not look at.
 """
 
@@ -21,8 +22,9 @@ from typing import NamedTuple
 
 from yakt.controller.broker_configs import KAFKA_4_LEVEL
 from yakt.errors import RefusedError
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.state import State
-from yakt.metadata import errors, start_risks
+from yakt.metadata import errors, retention, start_risks
 from yakt.metadata.broker_configs import (
     can_resize,
     conflicts,
@@ -34,12 +36,14 @@ from yakt.metadata.broker_configs import (
     why_ignored,
     why_unusable,
 )
+from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS, split_list
 from yakt.metadata.rows import BROKER_CONFIG
 
 Configs = Mapping[str, str]
 
 _RETENTION = "log.retention.ms"
+_OF_RETENTION = frozenset(BROKER_SYNONYMS[key] for key in retention.TOPIC_KEYS if key in BROKER_SYNONYMS)
 _PER_IP = "max.connections.per.ip"
 _OVERRIDES = "max.connections.per.ip.overrides"
 _OF_LISTENERS = ("listeners", "listener.security.protocol.map")
@@ -128,11 +132,14 @@ def _escapes_the_broker(state: State, name: str, misfit: _Misfit, old: _Stored, 
     """Whether a forwarded request is refused for this misfit, because the broker's own check cannot have found it."""
     if misfit.kind is _Kind.CONFLICT:
         return not name and bool(new.own)
-    if misfit.too_large is None:
+    if misfit.kind is not _Kind.POOL:
         return False
 
     was = pool_size(old.merged if name else old.defaults, misfit.key)
     size = pool_size(new.merged if name else new.defaults, misfit.key)
+    if misfit.too_large is None:
+        is_shrinking = was is not None and size is not None and size < was
+        return is_shrinking and size in misfit.values and _protects_records(new.merged)
     if size != misfit.too_large:
         return False
     if was is not None:
@@ -141,6 +148,12 @@ def _escapes_the_broker(state: State, name: str, misfit: _Misfit, old: _Stored, 
     # Without a stored size, a broker compares with its file. But one with a size of its own ignores a new default.
     own_configs = (state.configs_set(BROKER_CONFIG, str(broker_id)) for broker_id in state.broker_ids())
     return not name and any(pool_size(own, misfit.key) for own in own_configs)
+
+
+def _protects_records(configs: Configs) -> bool:
+    """Whether a broker that ignored these stored configs could lose records that it now keeps."""
+    min_isr = number(configs, MIN_INSYNC_REPLICAS) or 1
+    return min_isr > 1 or not _OF_RETENTION.isdisjoint(configs)
 
 
 def _refusal(misfit: _Misfit, broker: str) -> RefusedError:

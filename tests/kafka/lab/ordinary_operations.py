@@ -285,11 +285,11 @@ class History:
             self._resize_pool(entity, key, 2 * self._pool_size(entity, key))
 
     def _halve_pool(self) -> None:
-        """The nodes refuse no smaller size that a broker forwards, so the promise ends at half of Kafka's default."""
+        """Halve a pool twice, which takes it out of a restarted broker's reach unless the nodes refuse that."""
         entity = self._draw_broker_entity()
         key = self._random.choice(list(THREAD_POOLS))
-        smallest = math.ceil(THREAD_POOLS[key] / 2)
-        self._resize_pool(entity, key, max(self._pool_size(entity, key) // 2, smallest))
+        for _ in range(2):
+            self._resize_pool(entity, key, math.ceil(self._pool_size(entity, key) / 2))
 
     def _pool_size(self, entity: str, key: str) -> int:
         size_for_all = self._pool_sizes.get(("broker/", key), THREAD_POOLS[key])
