@@ -54,11 +54,10 @@ def test_the_printed_commands_end_every_risk_of_topics_while_writes_go_on(kafka,
         ]
 
     with producing(kafka.bootstrap_servers, topics):
-        for left in ["min_isr_one"], []:  # The first round lowers min ISR for the copying, and says to check again.
-            for _, *words in printed_commands(*node):
-                assert cli.main(words) == 0, words
-            assert problems(check(*node)) == left
-    assert not problems(check(*brokers))
+        for _, *words in printed_commands(*node):
+            assert cli.main(words) == 0, words
+        eventually(lambda: not problems(check(*node)))  # The controller restores min ISR a moment after the copying.
+    eventually(lambda: not problems(check(*brokers)))
 
 
 def test_simulated_brokers_are_not_suspected_of_bugs_of_kafka(kafka):

@@ -10,7 +10,8 @@ from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
 from yakt.metadata.features import ELR_LEVEL, ELR_VERSION, METADATA_VERSION
-from yakt.metadata.rows import PartitionRow
+from yakt.metadata.lowered_min_isr import is_lowered
+from yakt.metadata.rows import TOPIC_CONFIG, PartitionRow
 
 BROKERS = (11, 12, 13, 14, 15, 16)
 MIN_ISR, UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
@@ -66,4 +67,7 @@ def random_cluster(chance: random.Random, least: dict[str, int]) -> Cluster:
         }
         with contextlib.suppress(RefusedError):  # such as an ISR with a fenced broker
             cluster.do(chance.choices(list(commands), list(commands.values()))[0])
+    for name in topics:
+        if is_lowered(for_move := cluster.image.config(TOPIC_CONFIG, name, MIN_ISR)):
+            least[f"topic/{name}"] = int(for_move)
     return cluster

@@ -15,7 +15,6 @@ from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata import commands as c
 from yakt.metadata.features import METADATA_VERSION
-from yakt.metadata.lowered_min_isr import is_lowered
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.records import (
@@ -25,7 +24,7 @@ from yakt.metadata.records import (
     PartitionChangeRecord,
     RegisterControllerRecord,
 )
-from yakt.metadata.rows import RECOVERING, TOPIC_CONFIG
+from yakt.metadata.rows import RECOVERING
 from yakt.queries import what_if
 from yakt.queries.quorum_outlook import survey
 from yakt.queries.what_if import Circumstances, Forecast, Question, completions_of
@@ -72,8 +71,6 @@ def check_one_outage(seed: int, seen: Counter[str]) -> None:
             continue
         moved += new.leader not in (NO_LEADER, old.leader)
         min_isr = least.get(f"topic/{old.topic}", least.get(f"broker/{new.leader}", least.get("broker/")))
-        if is_lowered(lowered := image.config(TOPIC_CONFIG, old.topic, MIN_ISR)):
-            min_isr = int(lowered)
         if min_isr is None:
             min_isr = assumed = fallback
         min_isr = min(min_isr, len(new.replicas))
