@@ -1,5 +1,6 @@
 """What other tests rely on in the hosts."""
 
+import os
 from contextlib import suppress
 from pathlib import Path
 
@@ -37,7 +38,10 @@ def test_a_failed_test_leaves_no_process_and_no_cgroup(tmp_path_factory):
     with suppress(InterruptedError), running_hosts(directory, directory / "bytecode") as failing:
         failing.boot("n1")
         cgroups = failing.sandbox.cgroups
-        pids = [pid for file in cgroups[0].glob("**/ssh.service/cgroup.procs") for pid in file.read_text().split()]
+
+        # The groups of short-lived units vanish during the search. Unlike Path.glob, os.walk passes over those.
+        ssh_groups = [path for path, _, _ in os.walk(cgroups[0]) if path.endswith("/ssh.service")]
+        pids = [pid for path in ssh_groups for pid in Path(path, "cgroup.procs").read_text().split()]
         raise InterruptedError
     assert pids
     assert [path for path in (*cgroups, *(Path("/proc", pid) for pid in pids)) if path.exists()] == []
