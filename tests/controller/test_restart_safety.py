@@ -212,6 +212,16 @@ def test_a_pool_cannot_be_halved_twice_while_stored_configs_protect_records(clus
     run(cluster, f"forwarded {second} num.io.threads=2")  # A broker whose file has 2 accepts that.
 
 
+@pytest.mark.parametrize(("shrinking", "other"), [("7", "all"), ("all", "7")])
+def test_the_sizes_of_a_broker_and_of_the_cluster_can_only_shrink_in_turns(cluster, shrinking, other):
+    run(cluster, "forwarded all min.insync.replicas=2 num.network.threads=6")
+    run(cluster, "forwarded 7 num.network.threads=6")
+    run(cluster, f"forwarded {shrinking} num.network.threads=3")
+    refusal(cluster, f"forwarded {shrinking} num.network.threads=2")
+    run(cluster, f"forwarded {other} num.network.threads=3")
+    run(cluster, f"forwarded {shrinking} num.network.threads=2")
+
+
 def test_stored_configs_that_protect_records_leave_a_way_back_from_any_size(cluster):
     run(cluster, "stored all min.insync.replicas=2 num.replica.fetchers=8 num.io.threads=1")
     for step in "num.replica.fetchers=4 num.io.threads=2", "num.replica.fetchers=2 num.io.threads=4":

@@ -10,8 +10,9 @@ A broker checks a request before it forwards it, but only against the values wit
 is trusted, except in three cases:
 
 - A thread pool grows, and the broker may have compared the size with a stored one instead of the one in its file.
-- A pool shrinks from a stored size to less than half of Kafka's default, while stored configs protect records. Any
-  other shrinking is accepted: Kafka's tools have no override, and can leave a large stored size only by halving it.
+- A pool shrinks from a stored size to less than half of Kafka's default or of the broker's other stored size, while
+  stored configs protect records. Any other shrinking is accepted: Kafka's tools have no override, and can leave a
+  large stored size only by halving it.
 - New defaults conflict with the configs of a single broker, which the forwarding broker does not look at.
 """
 
@@ -137,13 +138,13 @@ def _escapes_the_broker(state: State, name: str, misfit: _Misfit, old: _Stored, 
 
     was = pool_size(old.merged if name else old.defaults, misfit.key)
     size = pool_size(new.merged if name else new.defaults, misfit.key)
-    if misfit.too_large is None:
-        is_shrinking = was is not None and size is not None and size < was
-        return is_shrinking and size in misfit.values and _protects_records(new.merged)
-    if size != misfit.too_large:
+    if size is None or size not in misfit.values:
         return False
+    if size != misfit.too_large:
+        is_shrinking = was is not None and size < was
+        return is_shrinking and _protects_records(new.merged)
     if was is not None:
-        return misfit.too_large > was
+        return size > was
 
     # Without a stored size, a broker compares with its file. But one with a size of its own ignores a new default.
     own_configs = (state.configs_set(BROKER_CONFIG, str(broker_id)) for broker_id in state.broker_ids())
