@@ -44,7 +44,8 @@ class Node:
         self.replies: list[Callable[[ForwardResponse], None]] = []
         members = {NodeId(node): dial for node, dial in dials.items()}
         self.dial_progress = []
-        self.links = Links(me, members, self, random=lambda: 0.5, security=security)
+        self.standing = me.standing
+        self.links = Links(me, members, self, random=lambda: 0.5, security=security, standing=lambda: self.standing)
 
     def peer_met(self, peer: Identity) -> bool:
         counts = peer.key == identity(peer.node_id).key

@@ -8,6 +8,7 @@ import attrs
 import pytest
 import trio
 import trio.testing
+from msgspec.structs import replace
 
 from tests.logs import capture_logs
 from tests.peer.network import Network
@@ -32,6 +33,7 @@ from yakt.peer.messages import (
     Refusal,
     Welcome,
 )
+from yakt.raft.messages import PeerState
 
 
 @contextmanager
@@ -175,6 +177,28 @@ async def test_a_lost_link_is_reported_and_opened_again(autojump_clock: trio.tes
         await trio.sleep(BACK_OFF_MIN_S * 2)
         assert ("link opened", 2, True) in one.events
         nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("is_dialler", [True, False], ids=["hello", "welcome"])
+async def test_a_peer_learns_of_a_file_that_changes_while_hellos_are_under_way(autojump_clock, nursery, is_dialler):
+    """At that moment, there is no connection yet that the node could close to exchange new hellos."""
+    network = Network()
+    before = PeerState(None, (1, 2), Offset(-1), named_in_file=(1, 2))
+    dialler = Node(identity(1, standing=before), {2: network.dial(2)})
+    acceptor = Node(identity(2, standing=before), {})
+    edited, peer = (dialler, acceptor) if is_dialler else (acceptor, dialler)
+    take_hello = acceptor.peer_met
+
+    def edit_file(hello):
+        edited.standing = replace(before, named_in_file=(1, 2, 3))
+        return take_hello(hello)
+
+    acceptor.peer_met = edit_file
+    start(nursery, network, dialler, acceptor)
+    await trio.sleep(5)
+
+    assert peer.links.members.get(edited.me.node_id).known.standing.named_in_file == (1, 2, 3)
+    assert dialler.links.send(NodeId(2), ASK, 1)
 
 
 async def test_the_pause_between_attempts_doubles_up_to_a_limit_and_is_logged_once(

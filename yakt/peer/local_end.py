@@ -90,9 +90,17 @@ class HelloEnd:
         return attrs.evolve(self.me, standing=self._standing())
 
     def check_still_true(self, hello: Identity) -> None:
-        """Raise RemoteProtocolError if this node has joined a named lineage since it sent `hello`."""
-        then, now = (None if said is None else said.lineage_id for said in (hello.standing, self._standing()))
-        if (then or ZERO_UUID) != (now or ZERO_UUID):
+        """Raise RemoteProtocolError if this node has joined a named lineage since it sent `hello`, or if its file
+        names other voters by now.
+
+        Such a change closes an established connection. It cannot reach one whose hellos are still under way.
+        """
+        then = hello.standing
+        now = self._standing()
+        if then is None or now is None:
+            return
+        has_other_lineage = (then.lineage_id or ZERO_UUID) != (now.lineage_id or ZERO_UUID)
+        if has_other_lineage or then.named_in_file != now.named_in_file:
             raise RemoteProtocolError("the two nodes have to exchange new hellos")
 
     def log(self, log: Callable[..., object], about: str, event: str, **details: object) -> None:
