@@ -79,6 +79,8 @@ class FakeService:
                 return Answer(pairs)
             case q.ShowHealth():
                 return Answer({"ready": True, "reasons": []})
+            case q.ListFeatures():
+                return Answer({"count": 0, "offset": self.offset})
             case q.GetConfigs(entity=entity):
                 return Answer(
                     {"count": 1, "offset": self.offset},

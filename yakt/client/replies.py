@@ -75,6 +75,11 @@ class Event(msgspec.Struct, Values, frozen=True):
     offset: int
     pairs: Pairs
 
+    @property
+    def since(self) -> int:
+        """Where a new watch must start to get all later events. If the record has more events, all of them come."""
+        return self.offset if self.pairs.get("more") else self.offset + 1
+
 
 Result: TypeAlias = Reply | RefusedError
 

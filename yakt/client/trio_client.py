@@ -19,12 +19,12 @@ import trio
 from yakt.client.login import Login, choose_login
 from yakt.client.replies import Event, Reply, ReplyRow, Result
 from yakt.client.requests import ClientRequest, check_list, command_request, hello_line, typed_request
-from yakt.client.routing import PAUSE_MAX_S, PAUSE_MIN_S, Attempts
+from yakt.client.routing import Attempts
 from yakt.client.servers import Routing, choose_servers
 from yakt.client.tls import File, find_tls
 from yakt.client.trio_connection import TrioConnection
 from yakt.client.trio_pipeline import Pipeline
-from yakt.client.watching import Since, WatchPosition
+from yakt.client.watching import Since, Watch
 from yakt.line.requests import Argument
 from yakt.net.address import Address
 
@@ -146,30 +146,38 @@ class Client:
                     yield row
 
     async def watch(
-        self, *, since: Since = None, kind: str | None = None, match: str | None = None, say: bool = False
+        self,
+        *,
+        since: Since = None,
+        lineage: str | None = None,
+        kind: str | None = None,
+        match: str | None = None,
+        say: bool = False,
+        timeout: float | None = None,
     ) -> AsyncGenerator[Event, None]:
         """Each change from the offset or time `since` on (None: now), in the order of the log, each exactly once.
 
-        Close it with `contextlib.aclosing`. Raises RefusedError OFFSET_COMPACTED if the log no longer goes back so far;
-        `details["oldest"]` is where it starts.
+        Close it with `contextlib.aclosing`. `lineage` is the value that HELLO had when a stored
+        `since` was read. Raises RefusedError OFFSET_COMPACTED if the log no longer goes back so far, and then
+        `details["oldest"]` is where it starts, or if the log is another one. Raises NotReachedError if no node has
+        served the watch for `timeout` seconds.
         """
-        position = WatchPosition(since=since, kind=kind, match=match, say=say)
-        pause_s = PAUSE_MIN_S
+        given_s = self._timeout_s if timeout is None else timeout
+        timeout_s = TIMEOUT_S if given_s is None else given_s
+        watch = Watch(self._routing, timeout_s, since=since, lineage=lineage, kind=kind, match=match, say=say)
         while True:
             for server in self._routing.in_turn():
                 try:
                     async with await self._open(server) as connection:
-                        await connection.send(position.line)
+                        await connection.send(*watch.begin(connection.hello))
                         while True:
                             for received in await connection.receive_watched():
-                                event = position.take(received)
+                                event = watch.take(received)
                                 if event is not None:
-                                    pause_s = PAUSE_MIN_S
                                     yield event
-                except OSError:
-                    continue
-            await trio.sleep(pause_s)
-            pause_s = min(pause_s * 2, PAUSE_MAX_S)
+                except OSError as exc:
+                    watch.failed(server, exc, trio.current_time())
+            await trio.sleep(watch.end_round(trio.current_time()))
 
     async def _open(self, server: Address) -> TrioConnection:
         return await TrioConnection.open(server, hello=self._hello, tls=self._tls, login=self._login)

@@ -8,11 +8,11 @@ from functools import partial
 import attrs
 import trio
 
-from yakt.client.replies import Reply
+from yakt.client.replies import Event, Reply
 from yakt.client.tls import find_tls
 from yakt.client.trio_client import open_client
 from yakt.client.trio_connection import TrioConnection
-from yakt.errors import RefusedError
+from yakt.errors import NotReachedError, RefusedError
 from yakt.ids import Epoch, Instant, NodeId
 from yakt.lab.dev.cluster import Cluster, NodeProcess
 from yakt.lab.dev.corruption import repair_news
@@ -35,6 +35,8 @@ class Feed:
     report: Report
     leadership: LeadershipReports = attrs.field(init=False)
     _next_offset: int = 0
+    _lineage: str | None = None
+    """The log to which `_next_offset` belongs."""
 
     def __attrs_post_init__(self) -> None:
         self.leadership = LeadershipReports(tuple(self.cluster.nodes))
@@ -117,18 +119,35 @@ class Feed:
     async def _watch(self, node: NodeProcess) -> None:
         """Report what changes as this node applies it, from where the watch of the last node ended."""
         try:
-            async with (
-                open_client([node.line_address]) as client,
-                aclosing(client.watch(since=self._next_offset, say=True)) as events,
-            ):
-                async for event in events:
-                    self._next_offset = event.offset + 1
-                    self.report(f"offset {event.offset}: {printable(event.optional('say', str) or event.kind)}")
+            async with open_client([node.line_address]) as client:
+                self._note_lineage((await client.ask("HELLO")).optional("lineage", str))
+                events = client.watch(since=self._next_offset, lineage=self._lineage, say=True)
+                async with aclosing(events):
+                    async for event in events:
+                        self._report_event(event)
+        except NotReachedError:
+            return  # The node has no quorum. The caller chooses a node again.
         except RefusedError as exc:
             oldest = exc.details.get("oldest")
             if isinstance(oldest, int):
                 self.report(f"changes below offset {oldest} are no longer in the log")
                 self._next_offset = oldest
+
+    def _note_lineage(self, lineage: str | None) -> None:
+        """Start at the beginning of the log if it is a new one, as after all disks were wiped."""
+        if lineage is None:
+            return
+        if self._lineage not in (None, lineage):
+            self._next_offset = 0
+        self._lineage = lineage
+
+    def _report_event(self, event: Event) -> None:
+        """Report a change. A topic's deletion is one line, without the partitions and configs that go with it."""
+        if event.offset < self._next_offset:
+            return
+        is_topic_deletion = event.kind == "topic" and event.optional("deleted", bool)
+        self._next_offset = event.offset + 1 if is_topic_deletion else event.since
+        self.report(f"offset {event.offset}: {printable(event.optional('say', str) or event.kind)}")
 
 
 async def _while_serving(node: NodeProcess, work: Callable[[NodeProcess], Awaitable[None]]) -> None:

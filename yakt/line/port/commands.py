@@ -87,12 +87,15 @@ class ConnectionCommands:
     def _greeting(self, status: Result, reply_format: ReplyFormat) -> Reply:
         if isinstance(status, RefusedError):
             return status
+        # A server that only reads a log, such as `yakt follow`, has no lineage.
+        lineage = {"lineage": status.pairs["lineage"]} if "lineage" in status.pairs else {}
         return Answer(
             {
                 "version": 1,
                 "node": self.info.node,
                 "cluster": self.info.cluster,
                 "server": self.info.server,
+                **lineage,
                 "leader": status.pairs.get("leader"),
                 "epoch": status.pairs.get("epoch"),
                 "format": reply_format,
