@@ -87,6 +87,18 @@ def number(configs: Mapping[str, str], name: str) -> int | None:
     return None if value is None or why_unusable(name, value) else int(value.strip(JAVA_BLANKS))
 
 
+def decides_logins(name: str) -> bool:
+    """Whether a config decides where and how clients connect, or who they are: listeners, TLS and SASL.
+
+    A key with a listener's prefix counts, unless it is a limit or a pool. `listener.name.X.plain.sasl.jaas.config`
+    has passwords, and other keys there are read by the listener's callback handlers.
+    """
+    key, is_for_listener = find_key(name)
+    if is_for_listener:
+        return key is None or key.scope is not Scope.CLUSTER_OR_LISTENER
+    return name.startswith(("listener", "advertised.listeners", "principal.", "sasl.", "ssl."))
+
+
 # --- Thread pools
 
 

@@ -325,7 +325,7 @@ def test_the_access_that_comes_back_is_listed():
         *(user("leaked", b"other"), user("same")),
         *(token("shortened", 1), token("renewed", 60)),
     )
-    *lines, _, later_grants = report(backup, newer)[1:]
+    *lines, later_grants = report(backup, newer)[1:]
     assert later_grants.endswith("are removed: ALLOW READ on the prefix topic/t for User:later")
     assert [line.partition(": ")[2] for line in lines] == [
         r"ALLOW READ on the prefix topic/t for User:left\u001b",

@@ -6,7 +6,8 @@ the other replicas truncate the records that it lacks. And a broker that a stale
 sets its copy aside. So these come from the newer metadata: brokers, the replicas, ISRs and leaders of partitions,
 producer ids, and feature levels, which brokers cannot lower. Topics and brokers that the backup lacks keep their
 configs, and so does every setting whose value in the backup could delete records (`kept_settings`). Everything else
-comes from the backup: configs, ACLs, users, quotas, tokens, and topics that were deleted since.
+comes from the backup: configs, quotas, and topics that were deleted since. The operator chooses the source of what
+decides access: ACLs, users, tokens, and the brokers' configs of listeners and logins.
 """
 
 from collections.abc import Iterator, Mapping
@@ -20,6 +21,7 @@ from yakt.image import row_records, snapshot
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.image import MetadataImage
 from yakt.metadata import records as r
+from yakt.metadata.broker_configs import decides_logins
 from yakt.metadata.directories import UNASSIGNED
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, PartitionRow, TopicRow
 from yakt.ops.backup.kept_settings import BrokerFiles, Kept, is_new_broker, kept_settings
@@ -29,6 +31,7 @@ _FROM_NEWER = (
     r.FeatureLevelRecord, r.RegisterBrokerRecord, r.RegisterControllerRecord, r.TopicRecord, r.PartitionRecord,
     r.ProducerIdsRecord, r.ZkMigrationStateRecord,
 )  # fmt: skip
+_OF_ACCESS = (r.AccessControlEntryRecord, r.UserScramCredentialRecord, r.DelegationTokenRecord)
 
 
 @attrs.frozen
@@ -44,18 +47,22 @@ class Merged:
     """Topics that exist only in the backup. They are restored empty, because the brokers have deleted their records."""
     kept_settings: Mapping[ConfigKey, list[Kept]]
     """The configs that do not go back to the backup, because brokers could then delete records."""
+    keeps_access: bool
     regained_access: RegainedAccess
 
 
-def merge(backup: MetadataImage, newer: MetadataImage, files: BrokerFiles | None = None) -> Merged:
+def merge(
+    backup: MetadataImage, newer: MetadataImage, files: BrokerFiles | None = None, *, keeps_access: bool = False
+) -> Merged:
     """The backup with the brokers and partitions of `newer`, a later state of the same cluster.
 
-    Without `files`, the defaults in the brokers' files are unknown.
+    Without `files`, the defaults in the brokers' files are unknown. With `keeps_access`, everything that decides
+    access comes from `newer` too.
     """
     settings = kept_settings(backup, newer, files or BrokerFiles())
     kept = sorted(name for name, topic in newer.topics.each() if backup.topic_by_id(topic.id) is None)
     revived = [topic for topic in backup.topics.rows() if newer.topics.get(topic.name) is None]
-    records = chain(_records(backup, newer, revived), _records_of_kept(settings))
+    records = chain(_records(backup, newer, revived, keeps_access=keeps_access), _records_of_kept(settings))
     batches = iter(lambda: list(islice(records, snapshot.BATCH_RECORDS_MAX)), [])
     image = snapshot.load(batches, newer.end_offset, newer.epoch, backup.timestamp_ms, newer.quorum_records)
     for broker_id in image.broker_ids():
@@ -68,7 +75,8 @@ def merge(backup: MetadataImage, newer: MetadataImage, files: BrokerFiles | None
         for row in newer.partitions_of(topic)
         if row.partition >= saved.partitions
     ]
-    return Merged(image, kept, added, [topic.name for topic in revived], settings, regained_access(backup, newer))
+    revived_names = [topic.name for topic in revived]
+    return Merged(image, kept, added, revived_names, settings, keeps_access, regained_access(image, newer))
 
 
 def _records_of_kept(settings: Mapping[ConfigKey, list[Kept]]) -> Iterator[r.ConfigRecord]:
@@ -77,23 +85,31 @@ def _records_of_kept(settings: Mapping[ConfigKey, list[Kept]]) -> Iterator[r.Con
         yield from (r.ConfigRecord(*resource, one.key, one.value) for one in kept)
 
 
-def _records(backup: MetadataImage, newer: MetadataImage, revived: list[TopicRow]) -> Iterator[r.Record]:
+def _records(
+    backup: MetadataImage, newer: MetadataImage, revived: list[TopicRow], *, keeps_access: bool
+) -> Iterator[r.Record]:
     """The records of a snapshot of the merged metadata, without the kept settings."""
+    from_newer = (*_FROM_NEWER, *_OF_ACCESS) if keeps_access else _FROM_NEWER
+
+    def is_from_newer(resource: ConfigKey, key: str) -> bool:
+        is_of_access = resource[0] == BROKER_CONFIG and decides_logins(key)
+        return (keeps_access and is_of_access) or _is_newer_config(backup, newer, resource, key)
+
     for record in snapshot.records(newer):
-        if isinstance(record, _FROM_NEWER):
+        if isinstance(record, from_newer):
             yield record
     for topic in revived:
         yield row_records.topic_record(topic)
         yield from (row_records.partition_record(_revived(row, newer)) for row in backup.partitions_of(topic))
     for record in snapshot.records(backup):
         if isinstance(record, r.ConfigRecord):
-            if not _is_newer_config(backup, newer, (record.resource_type, record.resource_name), record.name):
+            if not is_from_newer((record.resource_type, record.resource_name), record.name):
                 yield record
-        elif not isinstance(record, _FROM_NEWER):
+        elif not isinstance(record, from_newer):
             yield record
     for resource, values in newer.configs.each():
         for value in values:
-            if _is_newer_config(backup, newer, resource, value.key):
+            if is_from_newer(resource, value.key):
                 yield r.ConfigRecord(*resource, value.key, value.value)
 
 

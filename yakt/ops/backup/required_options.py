@@ -1,4 +1,5 @@
-"""The choices that a restore leaves to the operator, because a wrong guess would lose records. Pure.
+"""The choices that a restore leaves to the operator, because a wrong guess would lose records or undo a lock-out.
+Pure.
 
 One refusal names all options that are missing, so that the next attempt has them all.
 """
@@ -29,6 +30,16 @@ def which_source(backup: Path) -> str:
         "whose log ends last, or a later backup. If nothing newer is left, add --backup-alone instead "
         "(docs/backups.md#3-choose-the-source)."
     )
+
+
+def whose_access(differences: Iterable[str]) -> str:
+    """The choice between the newer access and the backup's. Neither is safe: the mistake to undo can be a lock-out."""
+    choice = (
+        "The backup would undo changes that can have locked somebody out. Add --access newer to keep ACLs, users, "
+        "tokens and logins as they are now. If these changes are the mistake that you want to undo, add --access "
+        "backup instead, which has these effects:"
+    )
+    return "\n  ".join([choice, *differences])
 
 
 def refuse_missing(choices: Iterable[str]) -> None:
