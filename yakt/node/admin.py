@@ -86,6 +86,8 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
             return missing_past.with_note(view.history, request.command, spans)
         case queries.CreateSnapshot():
             return await create_snapshot(view, request.command, request.options)
+        case queries.ReadSnapshot() if view.why_no_download is not None:
+            raise RefusedError("FORBIDDEN", view.why_no_download)
         case queries.ReadSnapshot(id=name, start=start):
             snapshot_id = parse_snapshot_id(name)
             await view.snapshots.wait_written(snapshot_id)

@@ -67,6 +67,8 @@ class LogView(ABC):
     """The time from proposal to commit, for the batches that this node proposed as the leader."""
     is_min_isr_given: bool = False
     """Whether the user has said what min.insync.replicas is in the brokers' files, and `settings` have that value."""
+    why_no_download: str | None = None
+    """If set, SNAPSHOT READ is refused with this message, because its clients must not get the log's secrets."""
     started_at: float = attrs.Factory(trio.current_time)
     times: RecordTimes = attrs.field(init=False)
     timeline: Timeline = attrs.field(init=False)

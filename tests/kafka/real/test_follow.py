@@ -208,7 +208,8 @@ async def test_logins_and_certificates_work_and_each_refusal_says_what_to_do(
         assert "password" in await refusal(address, *client(pem, "SCRAM-SHA-512"))
         async with following(tmp_path, address, *client(pem), "--cluster-id", CLUSTER_ID) as follower:
             assert await follower.topics() == ["orders"]
-        settings = client(pkcs12, "SCRAM-SHA-512", "other")
+        await trio.Path("follower.toml").write_text("access.required = false")  # so that it gives out backups
+        settings = (*client(pkcs12, "SCRAM-SHA-512", "other"), "--config", "follower.toml")
         async with following(tmp_path, address, *settings, "--cluster-id", CLUSTER_ID) as follower:
             await follower.topics()
             while (await ok(follower, "STATUS")).pairs["uptime_ms"] < 8000:  # Its logins end twice meanwhile.

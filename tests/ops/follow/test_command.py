@@ -97,6 +97,9 @@ async def test_it_begins_at_offset_0_although_the_leader_offers_a_snapshot_of_a_
             assert await follower.topics(f"at={created + 1}") == ["gone"]
             assert (await ok(follower, "STATUS")).pairs["log_start"] == 0
 
+            # Its clients could fetch the log from the controllers, as it does without credentials.
+            await follower.read(f"SNAPSHOT READ {(await ok(follower, 'SNAPSHOT CREATE')).pairs['id']}")
+
 
 async def test_it_repairs_its_deleted_log_without_kafka(tmp_path: Path) -> None:
     async with controllers(tmp_path, 1) as (cluster, address):
@@ -142,6 +145,30 @@ async def test_a_gap_and_a_contradiction_lose_nothing(tmp_path: Path) -> None:
             assert await follower.topics() == ["anew"]
             [second] = set(data.glob("before-*")) - {before}
             assert "late" in await yakt("open", str(second), "topic", "list")
+
+
+async def test_it_passes_on_the_secrets_that_it_got_with_a_login_only_once_its_file_has_required(
+    tmp_path: Path,
+) -> None:
+    [config] = dev_configs(tmp_path, nodes=1, base_port=0)
+    config = attrs.evolve(config, http=None, kafka=attrs.evolve(config.kafka, has_sasl=True))
+    client, own_file, data, backup = (tmp_path / name for name in ("client", "follower.toml", "kept", "backup"))
+    client.write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=a\nsasl.password=secret\n")
+    words = (str(config.kafka.listen), "--command-config", str(client), "--config", str(own_file), "--data", str(data))
+
+    async with open_cluster([config], tmp_path, print) as cluster:
+        await start(cluster, 1)
+        await ok(cluster.node(1), "SCRAM SET a password=secret")
+        own_file.write_text('access.super_users = ["User:a"]')
+        async with following(tmp_path, *words) as follower:
+            said = await yakt("snapshot", "save", str(backup), "--server", str(follower.line_address), status=1)
+            assert "yakt open DIR snapshot save FILE" in said
+            assert not backup.exists()
+            await yakt("open", str(data), "snapshot", "save", str(backup))
+
+        own_file.write_text("access.required = false")
+        async with following(tmp_path, *words) as follower:
+            await yakt("snapshot", "save", str(backup), "--overwrite", "--server", str(follower.line_address))
 
 
 async def test_a_first_start_that_cannot_work_ends_with_one_line(tmp_path: Path) -> None:

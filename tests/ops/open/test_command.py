@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.ops.open.files import OPEN, yakt_open
+from yakt import cli
 from yakt.cli.completion import complete_arguments
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -94,6 +95,24 @@ def test_it_serves_until_sigterm(rich: Path) -> None:
         finally:
             server.send_signal(signal.SIGTERM)
     assert server.returncode == 0
+
+
+def test_its_server_gives_out_no_backup(rich: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """Its clients may have no permission to read the files."""
+    backup = tmp_path / "backup"
+    with subprocess.Popen([*OPEN, rich, "--line", "127.0.0.1:0"], stderr=subprocess.PIPE, text=True) as server:
+        try:
+            assert server.stderr is not None
+            address = next(line for line in server.stderr if " serving: " in line).split()[-1]
+            assert cli.main(["snapshot", "read", f"{503:020}-{1:010}", "--server", address]) == 1
+            assert "FORBIDDEN" in "".join(capsys.readouterr())
+            saving = subprocess.run(
+                [*OPEN[:-1], "snapshot", "save", backup, "--server", address], capture_output=True, check=False
+            )
+        finally:
+            server.send_signal(signal.SIGTERM)
+    assert b"yakt open PATH snapshot save FILE" in saving.stderr
+    assert not backup.exists()
 
 
 def test_commands_are_completed_after_the_path() -> None:

@@ -30,6 +30,11 @@ from yakt.raft.statistics import LogProgress, ReplicaStatistics
 from yakt.server import reading
 from yakt.server.listeners import OpenListener
 
+_NO_DOWNLOAD = (
+    "a snapshot has SCRAM keys and the brokers' passwords, and this server has no logins. Save it from the files "
+    "instead: yakt open PATH snapshot save FILE"
+)
+
 
 @attrs.define(eq=False, kw_only=True)
 class FilesView(LogView):
@@ -141,5 +146,7 @@ async def serve(
     """Serve clients until `stop`."""
     async with trio.open_nursery() as nursery:
         service = build_reader(opened, nursery, shows_progress=not announce)
+        if not listeners["line"].is_private:  # Its clients may have no permission to read the files.
+            service.view.why_no_download = _NO_DOWNLOAD
         await reading.serve(config, service, listeners, nursery, stop, announce=announce)
         nursery.cancel_scope.cancel()
