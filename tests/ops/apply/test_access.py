@@ -7,6 +7,7 @@ import attrs
 import pytest
 
 from tests.ops.apply.mocks import append, change, dry_run, install, matching, refused, replace
+from tests.support.init_directories import init
 from yakt.client.replies import ReplyRow
 from yakt.ops.apply import cluster
 from yakt.ops.apply.checks import access, listeners
@@ -57,6 +58,27 @@ def test_a_lockout_or_a_lost_authorizer_changes_no_server(hosts, nodes, edit, wo
     assert words in refused()
     assert not hosts.prepare.called
     dry_run(f"--accept {setting}")
+
+
+@pytest.mark.slow
+def test_a_useless_guard_against_deletions_is_refused_until_the_nodes_have_it(hosts, nodes):
+    append("delete.topic.enable=false")
+    assert "Write topic_deletion = false in [controller] of every node" in refused()
+    assert not hosts.prepare.called
+    dry_run("--accept delete.topic.enable")
+
+    replace("[controller]\n", "[controller]\ntopic_deletion = false\n", "n[12]/node.toml")
+    refused()
+    replace("[controller]\n", "[controller]\ntopic_deletion = false\n", "n3/node.toml")
+    assert "delete topics" not in dry_run()
+
+
+@pytest.mark.slow
+def test_a_useless_guard_that_the_brokers_already_have_stops_no_renewal(hosts, nodes):
+    append("delete.topic.enable=false")
+    install(hosts)
+    init("--renew")
+    assert "broker 12: restart" in dry_run()
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ import pytest
 
 from tests.ops.apply.mocks import append, change, dry_run, install, put_on_host, refused, replace
 from tests.support.init_directories import CLUSTER, files, forbid, init, yakt
+from yakt.ops.apply.facts import Directory, Found
 from yakt.ops.apply.script_input import staging_commands
 from yakt.ops.apply.wanted import goal_of
 from yakt.ops.directory.installation import BROKER, NODE
@@ -360,9 +361,9 @@ def test_a_node_reloads_only_the_own_files_that_it_can(hosts, nodes, company, na
         put(company["first.crt"], file, "n2")
     install(hosts)
     put(company["renewed.crt"], name, "n2")
-    said = dry_run()
-    assert f"n2: node 2: {action}: {name}" in said
-    assert "Another CA is trusted in n2/company.pem" in said
+    if name == "company.pem":
+        assert "n2: company.pem has another CA" in refused()
+    assert f"n2: node 2: {action}: {name}" in dry_run("--accept ca.pem")
 
 
 @pytest.mark.slow
@@ -380,16 +381,35 @@ def test_an_update_adds_the_new_patterns_once(in_cluster, company):
 # --- other CAs
 
 
-def warnings_of_both_commands():
-    return ["applications.md#a-listener-for-applications" in said for said in (dry_run(), init("--update"))]
+RECIPE = "applications.md#a-listener-for-applications"
+EVERYWHERE = ("admin", "n1", "n2", "n3", "b2", "b3")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("places", [("admin", "n1", "n2", "n3", "b2", "b3"), ("b3",)])
-def test_another_ca_among_the_clusters_own_gets_a_warning(nodes, company, places):
+@pytest.mark.parametrize("places", [EVERYWHERE, ("b3",), ("n2",)])
+def test_another_ca_among_the_clusters_own_is_refused_until_it_is_accepted(hosts, nodes, company, places):
     for place in places:
         append(company["first.crt"].decode(), f"{place}/ca.pem")
-    assert warnings_of_both_commands() == [True, True]
+    assert RECIPE in init("--update")
+    assert re.search(f"{places[-1]}.*: ca.pem has another CA.*{RECIPE}.*--accept ca.pem", refused())
+    assert not hosts.prepare.called
+    assert "ca.pem has another CA" in dry_run("--accept ca.pem")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("task", ["--renew", "--rotate-ca trust", "--add-brokers b4"])
+def test_a_ca_that_the_servers_already_trust_stops_no_run_but_a_further_one_does(hosts, nodes, company, task):
+    for place in EVERYWHERE:
+        append(company["first.crt"].decode(), f"{place}/ca.pem")
+    install(hosts)
+    init(task)
+    found, _ = hosts.inspect.return_value
+    for server, setup in goal_of(read(CLUSTER.absolute())).servers.items():
+        found.setdefault(server, Found(directories=dict.fromkeys(setup.directories, Directory())))
+    assert "another CA" not in dry_run()
+
+    append(company["renewed.crt"].decode(), "b2/ca.pem")
+    assert "b2: ca.pem has another CA" in refused()
 
 
 @pytest.mark.slow
@@ -406,10 +426,12 @@ def test_another_ca_among_the_clusters_own_gets_a_warning(nodes, company, places
         (f"{APPS}ssl.truststore.location=/etc/kafka/ca.pem", False),
     ],
 )
-def test_a_listener_with_another_ca_gets_a_warning_unless_it_keeps_those_names_apart(nodes, company, more, is_warned):
+def test_a_listener_with_another_ca_is_refused_unless_it_keeps_those_names_apart(nodes, company, more, is_warned):
     add_listener(company["first"], more=f"{APPS}ssl.truststore.location=/etc/kafka/company-ca.pem\n{more}")
     put(company["first.crt"], "company-ca.pem")
-    assert warnings_of_both_commands() == [is_warned, is_warned]
+    is_refused = is_warned and "only-on-the-host" not in more  # A run cannot see which CAs that store has.
+    assert (RECIPE in dry_run(status=1 if is_refused else 5)) == is_warned
+    assert (RECIPE in init("--update")) == is_warned
 
 
 @pytest.mark.slow

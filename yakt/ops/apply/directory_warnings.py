@@ -4,16 +4,15 @@ from collections.abc import Iterator
 
 from yakt.ops.apply import git_history
 from yakt.ops.apply.goal import Goal
-from yakt.ops.directory import own_files, pem, trusted_cas
+from yakt.ops.directory import own_files, pem
 from yakt.ops.directory.paths import GENERATED_NAMES
 from yakt.ops.directory.reading import ClusterDirectory
 
 
 def warnings(directory: ClusterDirectory, goal: Goal) -> Iterator[str]:
-    """Edits without their intended effect, CAs that let others in, and own files that go nowhere or into git."""
+    """Edits without their intended effect, and own files that go nowhere or into git."""
     layout = directory.layout
     yield from (correction.text for correction in directory.corrections)
-    yield from trusted_cas.warnings(layout, directory.files)
     yield from _uninstallable(directory, goal)
 
     secrets = set()

@@ -75,6 +75,8 @@ class Goal:
     """The rotation's stage, as the ledger records it."""
     retiring_authorities: frozenset[str] = frozenset()
     """The digests of the CAs that the last rotation replaces."""
+    own_authorities: frozenset[str] = frozenset()
+    """The digests of the CAs that YAKt has created for this cluster, and that are in use."""
     administrator: bytes | None = attrs.field(default=None, repr=False)
     """The certificate with which the run logs in, in DER form."""
     release: Release | None = None

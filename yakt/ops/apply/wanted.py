@@ -12,7 +12,7 @@ from yakt.ops.apply.goal import Goal, Server, Setup
 from yakt.ops.apply.keys import key_problems
 from yakt.ops.apply.ports import StoppedError
 from yakt.ops.apply.setups import first_certificate, setup_of
-from yakt.ops.directory import broker_files, ledger, logins, pem
+from yakt.ops.directory import broker_files, ledger, logins, pem, trusted_cas
 from yakt.ops.directory.formats import decoded, digest
 from yakt.ops.directory.installation import BROKER, NODE
 from yakt.ops.directory.own_files import own_files
@@ -44,6 +44,7 @@ def goal_of(directory: ClusterDirectory) -> Goal:
         departures=[server for server in _departures(files) if server not in servers],
         stage=ledger.stage_of(layout.rotation, files),
         retiring_authorities=frozenset(map(digest, pem.certificates(files.get(_ADMIN / logins.OLD_CA, "")))),
+        own_authorities=frozenset(map(digest, trusted_cas.own_authorities(layout, files))),
         administrator=first_certificate(files.get(directory.login.relative_to(path), "")),
     )
     if problems := [problem for server in servers for problem in _problems(path, goal, server, files)]:

@@ -18,13 +18,13 @@ from yakt.ops.directory.own_files import source_of
 from yakt.ops.directory.paths import ADMIN_DIRECTORY, Files
 from yakt.ops.directory.server_files import node_configs
 
-_SUBJECTS = (f"CN={logins.ADMIN}", "CN=broker1")
-_RECIPE = "docs/applications.md#a-listener-for-applications"
+SUBJECTS = (f"CN={logins.ADMIN}", "CN=broker1")
+RECIPE = "docs/applications.md#a-listener-for-applications"
 
 
 def warnings(layout: Layout, files: Files) -> Iterator[str]:
     """One warning for the cluster's own trust stores, and one for each kind of listener that has another."""
-    own = _own_authorities(layout, files)
+    own = own_authorities(layout, files)
     if not own:  # The user has replaced the CA as a whole, and decides which names it signs.
         return
 
@@ -33,9 +33,9 @@ def warnings(layout: Layout, files: Files) -> Iterator[str]:
     stores += _other_stores_of_nodes(layout, files)
     if mixed := [str(path) for path in stores if set(pem.certificates(files.get(path, ""))) - own]:
         yield (
-            f"Another CA is trusted in {_some(mixed)}. Whoever gets a certificate for {' or '.join(_SUBJECTS)} from it "
+            f"Another CA is trusted in {_some(mixed)}. Whoever gets a certificate for {' or '.join(SUBJECTS)} from it "
             f"can log in as the administrator or as a broker. Take it out, and give applications a listener of their "
-            f"own: {_RECIPE}"
+            f"own: {RECIPE}"
         )
 
     hosts_of: defaultdict[str, list[str]] = defaultdict(list)
@@ -43,10 +43,10 @@ def warnings(layout: Layout, files: Files) -> Iterator[str]:
         for problem in _of_listeners(layout, broker, files, own):
             hosts_of[problem].append(broker.host)
     for problem, hosts in hosts_of.items():
-        yield f"On {_some(hosts)}, {problem}. Give that listener a rule of its own: {_RECIPE}"
+        yield f"On {_some(hosts)}, {problem}. Give that listener a rule of its own: {RECIPE}"
 
 
-def _own_authorities(layout: Layout, files: Files) -> set[str]:
+def own_authorities(layout: Layout, files: Files) -> set[str]:
     """The CA that signs, and during a rotation the other one. A further CA of YAKt's is that of another cluster."""
     listed = pem.certificates(files.get(Path(ADMIN_DIRECTORY, CA_FILE), ""))
     own = [authority for authority in listed if not pem.is_foreign(authority)][:1]
@@ -71,14 +71,7 @@ def _other_stores_of_nodes(layout: Layout, files: Files) -> Iterator[Path]:
 
 def _of_listeners(layout: Layout, broker: Server, files: Files, own: set[str]) -> Iterator[str]:
     properties = broker_files.properties_of(broker, files)
-    for listener in broker_files.listener_names(properties):
-        asks_for_certificate = broker_files.of_listener(properties, listener, "ssl.client.auth").lower() not in (
-            "",
-            "none",
-        )
-        if broker_files.protocol_of(properties, listener) != "SSL" or not asks_for_certificate:
-            continue
-
+    for listener, subject in mistaking_listeners(properties):
         store = broker_files.of_listener(properties, listener, "ssl.truststore.location")
         source = _source(layout, BROKER, broker, store)
         if source == Path(broker.host, CA_FILE):
@@ -87,9 +80,20 @@ def _of_listeners(layout: Layout, broker: Server, files: Files, own: set[str]) -
         if trusted and own.issuperset(trusted):
             continue
 
-        if (subject := _mistaken_subject(properties, listener)) is not None:
-            which = "another CA" if trusted else "a store that may have another CA"
-            yield f"the listener {listener} trusts {which}, and would take its {subject} for that of this cluster"
+        which = "another CA" if trusted else "a store that may have another CA"
+        yield f"the listener {listener} trusts {which}, and would take its {subject} for that of this cluster"
+
+
+def mistaking_listeners(properties: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Each listener of a broker at which a certificate can log in as a super user or a broker, with such a subject."""
+    for listener in broker_files.listener_names(properties):
+        client_auth = broker_files.of_listener(properties, listener, "ssl.client.auth").lower()
+        logs_in_by_certificate = broker_files.protocol_of(properties, listener) == "SSL" and client_auth not in (
+            "",
+            "none",
+        )
+        if logs_in_by_certificate and (subject := _mistaken_subject(properties, listener)) is not None:
+            yield listener, subject
 
 
 def _mistaken_subject(properties: Mapping[str, str], listener: str) -> str | None:
@@ -100,7 +104,7 @@ def _mistaken_subject(properties: Mapping[str, str], listener: str) -> str | Non
         broker_files.of_listener(properties, name, "ssl.principal.mapping.rules") or "DEFAULT" for name in listeners
     ]
     # A rule may cut off what a company's CA puts after the name.
-    for subject, rest in product(_SUBJECTS, ("", ",O=x", ",OU=x,O=x", ",OU=x,O=x,L=x,ST=x,C=x")):
+    for subject, rest in product(SUBJECTS, ("", ",O=x", ",OU=x,O=x", ",OU=x,O=x,L=x,ST=x,C=x")):
         try:
             name = mapped_name(rules[0], subject + rest)
             own_name = mapped_name(rules[1], subject)
