@@ -2,15 +2,22 @@
 
 import errno
 import re
+import signal
 from pathlib import Path
 
+import attrs
 import pytest
 import trio
 
 from tests.kafka.harness import running_quorum
 from tests.logs import capture_logs
+from tests.ops.backup.commands import yakt
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, real_cluster
+from tests.support.polling import until
+from yakt.config.file import parse_config
+from yakt.config.settings import AccessConfig
 from yakt.ids import NodeId
+from yakt.lab.dev.configs import format_config
 from yakt.net.address import Address
 from yakt.ops.setup.growing import update
 from yakt.server import own_file
@@ -52,12 +59,44 @@ async def test_a_node_keeps_running_while_the_directory_of_its_file_is_unreadabl
 
         monkeypatch.setattr(driver, "take", watch_events)
         with capture_logs() as logs, trio.fail_after(20):
-            nursery.start_soon(own_file.OwnFile(file, {NodeId(1)}, driver, lambda _peer: None).watch)
+            nursery.start_soon(
+                own_file.OwnFile(file, parse_config(CONFIG, ""), {NodeId(1)}, driver, lambda _peer: None).watch
+            )
             await changed.wait()  # The file is read again as soon as that is possible.
         nursery.cancel_scope.cancel()
     assert len(refusals) == 3
     [reason] = [log["reason"] for log in logs if "cannot be read" in log["event"]]
     assert "Permission denied" in reason
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+async def test_health_reports_edited_access_until_the_restart_and_the_node_stays_ready(tmp_path):
+    async with real_cluster(tmp_path, 1) as cluster:
+        node = cluster.node(1)
+
+        async def health():
+            return (await ok(node, "HEALTH voter=true")).pairs
+
+        def is_reported(pairs):
+            return "security_differs" in pairs.get("codes", ())
+
+        original = node.config_path.read_text()
+        edited = format_config(attrs.evolve(node.config, access=AccessConfig(super_users=("User:admin",))))
+        for text in (edited, f"# undone\n{original}", edited):
+            node.config_path.write_text(text)
+            node.process.send_signal(signal.SIGHUP)
+            await until(health, lambda pairs, text=text: is_reported(pairs) == (text == edited))
+
+        # `yakt apply`, the chart's probe and the manual's procedures ask this before they restart the node.
+        said = await yakt("health", "--voter", "--server", str(node.line_address))
+        assert "super_users of [access]" in said
+        assert (await health())["ready"] is True
+
+        await cluster.kill(1)
+        cluster.start(1)
+        await cluster.wait_serving()
+        assert not is_reported(await health())
 
 
 @pytest.mark.slow
