@@ -12,10 +12,14 @@ from yakt.line.common_options import option_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.grammar import unknown_command
 from yakt.line.registry import CommandSpec
-from yakt.line.requests import Argument, format_line
+from yakt.line.requests import Argument, format_line, looks_like_option
+from yakt.line.words import SplitError, split
+from yakt.metadata.commands import DeleteAcls
 from yakt.metadata.properties import CHANGING, commands_that
 from yakt.metadata.queries import EnsureVoter, ReplaceVoter
 
+TIMEOUT_S = 10.0
+"""How long a client repeats a request, or looks for a node that serves a watch, unless it is told otherwise."""
 ANSWER_MARGIN_S = 1.0
 ANSWER_S = 5.0 + ANSWER_MARGIN_S
 """A node answers within the command's `timeout=`, which is five seconds unless it is given."""
@@ -40,9 +44,33 @@ class ClientRequest(msgspec.Struct, frozen=True):
     answer_s: float
     """A node that stays silent for longer than this is considered hung."""
     grace_s: float = 0.0
-    """How long the answer is awaited beyond a client's default timeout, so that a long write has a known outcome."""
+    """How long the answer is awaited beyond a client's default timeout, so that a long command has a known outcome."""
+    waits_s: float = 0.0
+    """How long the caller has told the node to wait, with `wait=`, or with a `timeout=` above the node's default."""
     has_several_changes: bool = False
     """Whether an attempt can apply only the first changes. The request id does not tell the next attempt of those."""
+
+    def time_limits(self, of_call_s: float | None, of_client_s: float | None) -> tuple[float, float]:
+        """Return the seconds in which attempts may start, and how much longer the last attempt may take.
+
+        The arguments are the timeouts that were given to the call and to the client. The first is never exceeded.
+        """
+        if of_call_s is not None:
+            return of_call_s, 0.0
+        limit_s = choose_timeout(None, of_client_s) + self.waits_s
+        grace_s = self.grace_s if of_client_s is None else 0.0
+        return limit_s, grace_s + self.waits_s  # A long poll that was cut off starts again, with its full wait.
+
+    def for_later_page(self, line: str) -> "ClientRequest":
+        """The request for another page. Only reads have pages, so even that of a typed line can be repeated."""
+        return msgspec.structs.replace(self, line=line, is_write=False, is_repeatable=True)
+
+
+def choose_timeout(of_call_s: float | None, of_client_s: float | None) -> float:
+    """Return the timeout that was given to a call, otherwise that of its client, otherwise the default."""
+    if of_call_s is not None:
+        return of_call_s
+    return TIMEOUT_S if of_client_s is None else of_client_s
 
 
 def command_request(
@@ -58,24 +86,32 @@ def command_request(
     if is_write and option_of(spec, "request") is not None and keys.get("request") is None:
         keys["request"] = make_id()
     is_for_leader = spec.kind == "write" and keys.get("forward") is None
-    grace_s = spec.works_ms / 1000 if is_write else 0.0
-    has_several_changes = spec.command in _WITH_SEVERAL_CHANGES
-    line = format_command(spec, words, keys)
-    return ClientRequest(line, is_write, is_for_leader, True, _answer_s(spec, keys), grace_s, has_several_changes)
+    answer_s, waits_s = _node_times(spec, keys)
+    return ClientRequest(
+        format_command(spec, words, keys),
+        is_write=is_write,
+        is_for_leader=is_for_leader,
+        is_repeatable=True,
+        answer_s=answer_s,
+        grace_s=spec.works_ms / 1000,
+        waits_s=waits_s,
+        has_several_changes=spec.command in _WITH_SEVERAL_CHANGES,
+    )
 
 
-def _answer_s(spec: CommandSpec, keys: Mapping[str, Argument]) -> float:
-    """Return the time within which a node must answer. Without `timeout=`, what the command is told to wait adds to
-    the default.
+def _node_times(spec: CommandSpec, keys: Mapping[str, Argument]) -> tuple[float, float]:
+    """Return `answer_s` and `waits_s` of a request. Without `timeout=`, what the command is told to wait adds to the
+    node's default.
     """
 
     def given_ms(key: str) -> int | None:
         return parse_integer(str(keys.get(key, keys.get(f"{key}_"))))
 
     if (timeout_ms := given_ms("timeout")) is not None:
-        return timeout_ms / 1000 + ANSWER_MARGIN_S
-    waits_ms = sum(given_ms(option.key) or 0 for option in spec.options if option.waits)
-    return ANSWER_S + (waits_ms + spec.works_ms) / 1000
+        answer_s = timeout_ms / 1000 + ANSWER_MARGIN_S
+        return answer_s, max(answer_s - ANSWER_S, 0.0)
+    waits_ms = sum(max(given_ms(option.key) or 0, 0) for option in spec.options if option.waits)
+    return ANSWER_S + (waits_ms + spec.works_ms) / 1000, waits_ms / 1000
 
 
 def check_list(command: str) -> None:
@@ -89,7 +125,21 @@ def typed_request(line: str) -> ClientRequest:
     """The request for a line as a person types it, which is sent as it is. Raises ValueError for more than one line."""
     if "\n" in line or "\r" in line.removesuffix("\r"):
         raise ValueError(f"more than one line: {line!r}")
-    return ClientRequest(line, is_write=True, is_for_leader=False, is_repeatable=False, answer_s=math.inf)
+    request = ClientRequest(line, is_write=True, is_for_leader=False, is_repeatable=False, answer_s=math.inf)
+    try:
+        parts = split(line.removesuffix("\r"))
+    except SplitError:  # The node says what is wrong with the line.
+        return request
+    spec = spec_of_words(parts.words)
+    if spec is None:
+        return request
+    _, waits_s = _node_times(spec, parts.pairs)
+    return msgspec.structs.replace(request, grace_s=spec.works_ms / 1000, waits_s=waits_s)
+
+
+def spec_of_words(words: Sequence[Argument]) -> CommandSpec | None:
+    """The declaration of the command that a line with these words starts with."""
+    return COMMANDS.find(tuple(str(word).upper() for word in words[:2]))
 
 
 def hello_line(name: str, form: str = "json") -> str:
@@ -135,16 +185,44 @@ def format_command(spec: CommandSpec, words: Sequence[Argument], keys: Mapping[s
     """The line for a command with these arguments. Keys have `_` for `-`, and one at the end is dropped: `from_=5`.
 
     `config={…}` stands for the `config.KEY=` of TOPIC CREATE, `values={…}` for the pairs of CONFIG SET. Keys that are
-    None are left out. Raises RefusedError BAD_ARGUMENT for a key that no line can have.
+    None are left out. Raises RefusedError BAD_ARGUMENT for a key that no line can have, and for a None that would make
+    a write apply to more.
     """
+    _check_words(spec, words)
     pairs: list[tuple[str, Argument]] = []
     for key, value in keys.items():
-        name = key.rstrip("_").replace("_", "-")
+        name = _key_in_line(spec, key)
         if isinstance(value, Mapping) and spec.free is not None and name == (spec.free.prefix.rstrip(".") or "values"):
             pairs += [(_free_key(spec, f"{spec.free.prefix}{inner}"), item) for inner, item in value.items()]
         elif value is not None:
             pairs.append((name, value))
+        elif spec.command is DeleteAcls and spec.option(name) is not None:
+            raise _none_given(spec, name)
     return format_line(spec.name, words, pairs)
+
+
+def _check_words(spec: CommandSpec, words: Sequence[Argument]) -> None:
+    """Refuse the arguments by position that cannot be what the caller means."""
+    if spec.kind == "write" and any(word is None for word in words):
+        raise _none_given(spec, "an argument")
+
+    # A word is never read as an option. So "check=true" after the keys of CONFIG DELETE would be one more key.
+    single_count = sum(not argument.repeated for argument in spec.arguments)
+    if any(isinstance(word, str) and looks_like_option(word) for word in words[single_count:]):
+        message = f'pass the options of {spec.name} as keyword arguments: ask("{spec.name}", WORD, key=VALUE)'
+        raise RefusedError("BAD_ARGUMENT", f"{message}; nothing was sent", hint=f"HELP {spec.name}")
+
+
+def _key_in_line(spec: CommandSpec, keyword: str) -> str:
+    """The key for a keyword argument. Kafka's names of quotas and configs keep their `_`."""
+    is_literal = spec.option(keyword) is not None or "." in keyword
+    return keyword if is_literal else keyword.rstrip("_").replace("_", "-")
+
+
+def _none_given(spec: CommandSpec, name: str) -> RefusedError:
+    """The refusal of a None that usually comes from an unset variable, and whose omission would widen a deletion."""
+    message = f"{name} of {spec.name} is None: give a value, or leave the argument out on purpose; nothing was sent"
+    return RefusedError("BAD_ARGUMENT", message, hint=f"HELP {spec.name}")
 
 
 def _free_key(spec: CommandSpec, key: str) -> str:

@@ -17,8 +17,9 @@ from typing import TYPE_CHECKING
 import trio
 
 from yakt.client.login import Login, choose_login
+from yakt.client.pages import WholeReply
 from yakt.client.replies import Event, Reply, ReplyRow, Result
-from yakt.client.requests import ClientRequest, check_list, command_request, hello_line, typed_request
+from yakt.client.requests import ClientRequest, check_list, choose_timeout, command_request, hello_line, typed_request
 from yakt.client.routing import Attempts
 from yakt.client.servers import Routing, choose_servers
 from yakt.client.tls import File, find_tls
@@ -30,8 +31,6 @@ from yakt.net.address import Address
 
 if TYPE_CHECKING:
     import ssl
-
-TIMEOUT_S = 10.0
 
 
 @asynccontextmanager
@@ -51,7 +50,8 @@ async def open_client(
     Without `servers`, they are those of `$YAKT_SERVER`, else 127.0.0.1:7201 to 7203, as on the command line.
 
     `name` is kept with what this client writes; request ids are unique within it. `timeout` is in seconds, for one
-    request including its retries. The default is 10, and up to 20 while a node works on QUORUM REPLACE or ENSURE.
+    request including its retries. The default is 10, and longer while a node works on a command such as WHATIF.
+    The time that a command is told to wait, as by `wait=` of FETCH, is added.
 
     Nothing is connected until something is asked. Raises ValueError for a wrong address,
     a file that cannot be used or a user without a password, and RuntimeError outside of Trio.
@@ -107,18 +107,18 @@ class Client:
     async def ask(self, command: str, *words: Argument, timeout: float | None = None, **keys: Argument) -> Reply:
         """Send a command and wait for its final reply, retrying across node failures and leader changes.
 
-        `timeout` is in seconds, for all attempts together. Raises RefusedError, whose `maybe` is true if the outcome is
-        unknown, and NotReachedError if no server took the command.
+        The reply has all pages of a list, unless `limit=` or `after=` asks for one. `timeout` is in seconds, for all
+        attempts to get one page. Raises RefusedError, whose `maybe` is true if the outcome is unknown, and
+        NotReachedError if no server took the command.
         """
-        request = command_request(command, words, keys, lambda: secrets.token_hex(12))
-        return await self._ask(request, timeout)
+        return await self._ask_whole(command_request(command, words, keys, _new_request_id), timeout)
 
     async def ask_line(self, line: str, *, timeout: float | None = None) -> Reply:
         """Send a line as a person types it. It is sent once and as it is, so it gets no request id.
 
-        Raises as `ask` does, and ValueError for more than one line.
+        Joins pages and raises as `ask` does. Raises ValueError for more than one line.
         """
-        return await self._ask(typed_request(line), timeout)
+        return await self._ask_whole(typed_request(line), timeout)
 
     async def pages(
         self, command: str, *words: Argument, timeout: float | None = None, **keys: Argument
@@ -130,7 +130,7 @@ class Client:
         """
         check_list(command)
         while True:
-            reply = await self.ask(command, *words, timeout=timeout, **keys)
+            reply = await self._ask(command_request(command, words, keys, _new_request_id), timeout)
             keys["after"] = reply.optional("next", str)
             yield reply
             if keys["after"] is None:
@@ -162,8 +162,7 @@ class Client:
         `details["oldest"]` is where it starts, or if the log is another one. Raises NotReachedError if no node has
         served the watch for `timeout` seconds.
         """
-        given_s = self._timeout_s if timeout is None else timeout
-        timeout_s = TIMEOUT_S if given_s is None else given_s
+        timeout_s = choose_timeout(timeout, self._timeout_s)
         watch = Watch(self._routing, timeout_s, since=since, lineage=lineage, kind=kind, match=match, say=say)
         while True:
             for server in self._routing.in_turn():
@@ -182,11 +181,17 @@ class Client:
     async def _open(self, server: Address) -> TrioConnection:
         return await TrioConnection.open(server, hello=self._hello, tls=self._tls, login=self._login)
 
+    async def _ask_whole(self, request: ClientRequest, timeout_s: float | None) -> Reply:
+        whole = WholeReply(request.line)
+        page = await self._ask(request, timeout_s)
+        while (line := whole.take(page)) is not None:
+            page = await self._ask(request.for_later_page(line), timeout_s)
+        return whole.joined()
+
     async def _ask(self, request: ClientRequest, timeout_s: float | None) -> Reply:
         attempts = Attempts(request, self._routing)
-        given_s = self._timeout_s if timeout_s is None else timeout_s
-        grace_s = request.grace_s if given_s is None else 0.0
-        with trio.move_on_after(TIMEOUT_S if given_s is None else given_s) as limit:
+        limit_s, grace_s = request.time_limits(timeout_s, self._timeout_s)
+        with trio.move_on_after(limit_s) as limit:
             while True:
                 await trio.sleep(attempts.pause_s)
                 pipeline = await self._connect(attempts)
@@ -234,3 +239,7 @@ class Client:
         if self._pipeline is pipeline:
             self._pipeline = None
             pipeline.finish()
+
+
+def _new_request_id() -> str:
+    return secrets.token_hex(12)

@@ -5,6 +5,11 @@ Rows never pass through this module, so a list of any length is streamed. Only t
 
 import json
 import re
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from yakt.line.replies import ReplyLine
+    from yakt.metadata.answers import Result
 
 ROWS_MAX = 10_000
 """The largest `limit=`. A test compares it with the declaration, which is slow to import."""
@@ -45,13 +50,15 @@ class Pages:
         if has_option(self._first_line, "limit", "after"):
             return end
         from yakt.client.replies import parse_line
-        from yakt.line.replies import format_end
         from yakt.metadata.answers import Answer
 
         parsed, self.note = parse_line(end), ""
+        if parsed.kind == "ok" and "high_watermark" in parsed.pairs:
+            return self._take_end_of_changes(end, parsed)
         count, following = parsed.pairs.get("count"), parsed.pairs.get("next")
-        if parsed.kind != "ok" or not isinstance(count, int):  # FETCH and SNAPSHOT READ have no count
-            self.note = f"the list is incomplete: it stops after {self._count:,} rows" if self.is_continued else ""
+        if parsed.kind != "ok" or not isinstance(count, int):  # SNAPSHOT READ has no count
+            if self.is_continued:
+                self.note = "the list is incomplete" + (f": it stops after {self._count:,} rows" if self._count else "")
             return end
         if isinstance(following, int):  # LOG; the key of a list is always a string
             self.note = f"the log has more records: repeat the command with from={following}"
@@ -73,7 +80,26 @@ class Pages:
         pairs = {**parsed.pairs, "count": self._count}
         if isinstance(self._first_offset, int):
             pairs["offset"] = self._first_offset
-        return format_end(Answer(pairs), parsed.tag, "json" if end.startswith(b"{") else "kv").rstrip("\n").encode()
+        return _format_like(end, parsed.tag, Answer(pairs))
+
+    def _take_end_of_changes(self, end: bytes, parsed: "ReplyLine") -> bytes | None:
+        """As `take_end`, for FETCH and VIEW. The last page's `OK` says where the next command continues."""
+        from yakt.errors import RefusedError
+
+        if self.is_continued and parsed.pairs.get("snapshot"):
+            message = (
+                "the node no longer has the rest of the changes, and has sent its whole state after the first ones"
+            )
+            refusal = RefusedError("OFFSET_COMPACTED", f"{message}: discard these rows, and repeat the command")
+            return _format_like(end, parsed.tag, refusal)
+        if parsed.pairs.get("next") == parsed.pairs["high_watermark"]:
+            return end
+        from yakt.client.pages import next_page_line  # slow to import
+
+        line = next_page_line(self._first_line, parsed.pairs)
+        assert line is not None
+        self.line = f"@{parsed.tag} {line}" if parsed.tag else line
+        return None
 
     def _options_of_later_pages(self) -> str:
         # A node may replay the log for each page of a past state, so those pages are as large as possible.
@@ -86,3 +112,10 @@ class Pages:
         if was_confirmed and isinstance(self._first_offset, int) and self._first_offset > 0:
             return f" min={self._first_offset - 1}"
         return ""
+
+
+def _format_like(end: bytes, tag: str, result: "Result") -> bytes:
+    """The last line of a reply, in the format of the line `end`."""
+    from yakt.line.replies import format_end
+
+    return format_end(result, tag, "json" if end.startswith(b"{") else "kv").rstrip("\n").encode()

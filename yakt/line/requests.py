@@ -22,12 +22,17 @@ def looks_like_flag(word: str) -> bool:
     return _FLAG.match(word) is not None
 
 
+def looks_like_option(word: str) -> bool:
+    """Whether a word would be read as `key=value`, or refused as a flag, unless it is quoted."""
+    return _KEYED.match(word) is not None or looks_like_flag(word)
+
+
 def format_line(command: str, words: Iterable[Argument] = (), pairs: Iterable[tuple[str, Argument]] = ()) -> str:
     """The line for a command, in which no word, key or value can end the line or add to it.
 
     Values are quoted where they must be. Keys cannot be, so a wrong one raises RefusedError BAD_ARGUMENT.
     """
-    items = [command, *map(format_argument, words)]
+    items = [command, *map(_format_word, words)]
     for key, value in pairs:
         if not _KEYED.fullmatch(f"{key}="):
             from yakt.errors import RefusedError
@@ -42,15 +47,30 @@ def format_line(command: str, words: Iterable[Argument] = (), pairs: Iterable[tu
     return " ".join(items)
 
 
+def _format_word(word: Argument) -> str:
+    """An argument by position. One that looks like an option, such as `CN=app`, is quoted."""
+    if isinstance(word, str) and looks_like_option(word):
+        return _quote(word)
+    return format_argument(word)
+
+
+def _quote(text: str) -> str:
+    return printable(json.dumps(text, ensure_ascii=False))
+
+
 def format_argument(value: Argument) -> str:
     """A value as a request takes it: text bare where it can be, `none` nothing, lists and objects as JSON."""
     match value:
         case bool():
             return "true" if value else "false"
-        case int() | float():
+        case int():
             return str(value)
+        case float():
+            from decimal import Decimal
+
+            return f"{Decimal(repr(value)):f}"  # A request has no exponents.
         case str():
-            return value if _BARE.fullmatch(value) else printable(json.dumps(value, ensure_ascii=False))
+            return value if _BARE.fullmatch(value) else _quote(value)
         case datetime():  # one without a zone is local time, as everywhere in Python
             return value.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         case None:

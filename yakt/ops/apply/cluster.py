@@ -159,7 +159,7 @@ class LineCluster:
 
     def require_dispensable(self, broker: Server) -> None:
         with self._asking() as client:
-            forecast = client.ask("WHATIF DOWN", brokers=[broker.id])
+            forecast = client.ask("WHATIF DOWN", brokers=[broker.id], limit=1)
         if not forecast.value("safe", bool):
             raise NotYetError(
                 f"`yakt whatif down --brokers {broker.id}` does not call this stop safe; to accept the effects that it "
