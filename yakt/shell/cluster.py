@@ -13,7 +13,7 @@ from yakt.client.servers import Routing, advise_on_defaults
 from yakt.client.tls import find_tls
 from yakt.client.trio_connection import TrioConnection
 from yakt.console.every_voter import Verdict, ask_every_voter
-from yakt.console.output import printable_line
+from yakt.console.output import describe_lost_watch, printable_line
 from yakt.console.wrong_port import diagnose_port
 from yakt.errors import NotReachedError, RefusedError, RemoteProtocolError
 from yakt.line.replies import ReplyLine
@@ -21,12 +21,15 @@ from yakt.net.address import Address
 
 CLIENT_NAME = "yakt-shell"
 _AUTH = r"(?i)\s*(@\S+\s+)?auth\s"
+_UNWATCH = r"(?i)\s*(@\S+\s+)?unwatch\b"
+_QUIT = r"(?i)\s*(@\S+\s+)?(quit|exit)\b"
 
 
 class _AwaitedReply:
     """The reply to the line sent last. `end` is its last line, and stays None if the connection is lost before that."""
 
-    def __init__(self) -> None:
+    def __init__(self, line: str = "") -> None:
+        self.line = line
         self.end: ReplyLine | None = None
         self.is_over = trio.Event()
 
@@ -35,7 +38,7 @@ class ShellConnection:
     """Sends one line at a time; shows the lines of replies and events as they come, also while nothing is asked.
 
     `show` gets each line as it was sent, and what it says. `on_lost` is called when a server closes the connection.
-    `server` and `node` are known once connected.
+    `on_watch_lost` gets a message when a watch ends without UNWATCH. `server` and `node` are known once connected.
     """
 
     def __init__(
@@ -45,7 +48,10 @@ class ShellConnection:
         show: Callable[[str, ReplyLine], None],
         on_lost: Callable[[], None] = lambda: None,
         login: Login | None = None,
+        on_watch_lost: Callable[[str], None] = lambda _message: None,
     ) -> None:
+        self._on_watch_lost = on_watch_lost
+        self._watch_count = 0
         self._login = login
         self._auth_line = None if login is None else login.line
         """The last login that a server has accepted. A script can change it with AUTH."""
@@ -87,6 +93,7 @@ class ShellConnection:
             self.server = server
             self.node = connection.hello.optional("node", int) if isinstance(connection.hello, Reply) else None
             self._connection = connection
+            self._watch_count = 0
             nursery.start_soon(self._receive, connection)
             return
         advice = advise_on_defaults(self._routing.servers)
@@ -101,7 +108,7 @@ class ShellConnection:
         Raises ConnectionError if the connection is lost before that: the command may have been carried out or not.
         """
         assert self._connection is not None
-        awaited = self._awaited = _AwaitedReply()
+        awaited = self._awaited = _AwaitedReply(line)
         await self._connection.send(line)
         await awaited.is_over.wait()
         if awaited.end is None:
@@ -130,6 +137,7 @@ class ShellConnection:
                 for text in lines:
                     line = parse_line(text)
                     self._show(printable_line(text), line)
+                    self._count_watches(line)
                     if line.is_end:
                         self._awaited.end = line
                         self._awaited.is_over.set()
@@ -138,4 +146,18 @@ class ShellConnection:
         if self._connection is connection:
             await self.close()
             self._on_lost()
+            if self._watch_count:
+                self._on_watch_lost(f"the watch has ended, because the connection to {connection.address} was lost")
         self._awaited.is_over.set()
+
+    def _count_watches(self, line: ReplyLine) -> None:
+        """Keep track of how many watches run, so that none ends unnoticed."""
+        if line.kind == "event" and line.name == "lost":
+            self._watch_count -= 1
+            self._on_watch_lost(describe_lost_watch(line.pairs))
+        elif line.kind == "ok" and line.pairs.get("watching"):
+            self._watch_count += 1
+        elif line.kind == "ok" and re.match(_UNWATCH, self._awaited.line):
+            self._watch_count -= int(str(line.pairs.get("count", 0)))
+        elif line.kind == "ok" and re.match(_QUIT, self._awaited.line):
+            self._watch_count = 0
