@@ -9,6 +9,17 @@ from yakt.line.declarations import COMMANDS
 from yakt.line.registry import Option
 
 _WARNING = {"type": "string", "description": "how the write can lose records or break clients; normally absent"}
+_LINK = {"description": 'the URL of the next page, with `rel="next"`; absent on the last page', "schema": TEXT}
+_OFFSET = {"description": "the offset of the state that was read", "schema": TEXT}
+_PARTITIONS = {
+    "type": "array",
+    "items": {"$ref": "#/components/schemas/PartitionRecord"},
+    "description": "where one topic is shown: all its partitions, or one page of them with `limit` or `after`",
+}
+_LOGINS = {
+    "password": {"type": "http", "scheme": "basic", "description": "a user and the password from `SCRAM SET`"},
+    "certificate": {"type": "mutualTLS", "description": "a client certificate that the node's CA has signed"},
+}
 
 
 def document(routes: Sequence[RouteSpec], version: str) -> Json:
@@ -29,7 +40,8 @@ def document(routes: Sequence[RouteSpec], version: str) -> Json:
             "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
         },
         "paths": paths,
-        "components": {"schemas": _schemas()},
+        "security": [{}, *({name: []} for name in _LOGINS)],  # Only a node with `[access]` requires a login.
+        "components": {"schemas": _schemas(), "securitySchemes": _LOGINS},
     }
 
 
@@ -97,7 +109,10 @@ def _response(spec: RouteSpec) -> Json:
         schema = {"$ref": f"#/components/schemas/{spec.answers}"}
         if COMMANDS.get(spec.command).kind == "write":  # with check=true it answers with the records
             schema = {"anyOf": [schema, {"$ref": "#/components/schemas/Check"}]}
-    return {"description": "The request succeeded.", "content": {"application/json": {"schema": schema}}}
+    response: Json = {"description": "The request succeeded.", "content": {"application/json": {"schema": schema}}}
+    if spec.paged:
+        response["headers"] = {"Link": _LINK, "YAKt-Offset": _OFFSET}
+    return response
 
 
 def _problem() -> Json:
@@ -176,7 +191,7 @@ def _plain() -> dict[str, Json]:
     return {
         "/v1/watch": get(
             "watch",
-            "Stream each change as a server-sent event. Its id is the offset.",
+            "Stream each change as a server-sent event. Its id is for `Last-Event-ID`.",
             "text/event-stream",
             TEXT,
             watch,
@@ -206,6 +221,7 @@ def _schemas() -> Json:
             },
             "required": ["type", "name", "fields", "timestamp", "offset"],
         }
+    schemas["TopicRecord"]["properties"]["partitions"] = _PARTITIONS
     groups = {"type": "object", "additionalProperties": {"type": "array", "items": {"type": "object"}}}
     schemas["MetadataFetched"] = {
         "type": "object",

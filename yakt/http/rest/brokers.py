@@ -1,7 +1,5 @@
 """Brokers: register, list, show, change and unregister them, and list their changes."""
 
-from collections import deque
-
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
 from yakt.http.problems import bad_field
@@ -20,10 +18,9 @@ from yakt.http.rest.replies import (
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.commands import ChangeBroker, FenceBroker, HeartbeatBroker, RegisterBroker, UnregisterBroker
 from yakt.metadata.entities import Entity
+from yakt.metadata.properties import ROWS_MAX
 from yakt.metadata.queries import ListBrokers, ReadHistory, ShowBroker
 
-HISTORY_ROWS_MAX = 10_000
-"""The rows of a broker's history that `list_changes` looks at: the newest, if there are more."""
 _STATUSES = ("INIT", "ALIVE", "FENCED", "UNFENCED", "CLOSED")
 
 
@@ -52,7 +49,9 @@ async def register(request: ApiRequest, fields: Fields) -> RouteReply:
 
 async def list_all(request: ApiRequest, *, only_active: bool = False) -> RouteReply:
     """The registered brokers; with `active=true` only those that are ALIVE, with `active=false` only the others."""
-    active = "true" if only_active else request.take_parameter("active")
+    if only_active:
+        request.parameters["active"] = "true"  # The link to the next page keeps the filter.
+    active = request.take_parameter("active")
     if active not in (None, "true", "false"):
         raise bad_field("active", "must be true or false")
     fenced = None if active is None else active != "true"
@@ -112,22 +111,7 @@ async def unregister(request: ApiRequest, given: object) -> RouteReply:
 async def list_changes(request: ApiRequest, given: object) -> RouteReply:
     """The changes of all registrations of this id that the log still has, oldest first."""
     broker_id = await find_broker(request, given, with_closed=True)
-    changes: list[Row] = []
-    previous: Row | None = None
-    rows, note = await _read_history(request, Entity("broker", str(broker_id)))
-    for row in rows:
-        if row.kind != "broker":
-            continue
-        if row.pairs.get("deleted"):
-            previous = None
-            continue
-        if (
-            previous is not None
-            and previous.pairs["uuid"] == row.pairs["uuid"]
-            and previous.pairs["changes"] != row.pairs["changes"]
-        ):
-            changes.append(row)
-        previous = row
+    changes, note = await _read_changes(request, Entity("broker", str(broker_id)))
     return RouteReply(
         [
             envelope(
@@ -142,16 +126,30 @@ async def list_changes(request: ApiRequest, given: object) -> RouteReply:
     )
 
 
-async def _read_history(request: ApiRequest, broker: Entity) -> tuple[list[Row], str]:
-    """The rows, and the note about changes that the log no longer has, or ""."""
-    rows: deque[Row] = deque(maxlen=HISTORY_ROWS_MAX)
+async def _read_changes(request: ApiRequest, broker: Entity) -> tuple[list[Row], str]:
+    """The rows of a broker's history that change a registration, and the note about what the log has lost, or ""."""
+    changes: list[Row] = []
+    previous: Row | None = None
     after: str | None = None
     while True:
-        answer = await request.run(ReadHistory(broker, limit=HISTORY_ROWS_MAX, after=after))
-        rows += answer.rows
-        if "next" not in answer.pairs:
-            return list(rows), str(answer.pairs.get("note", ""))
-        after = str(answer.pairs["next"])
+        page = await request.run(ReadHistory(broker, limit=ROWS_MAX, after=after))
+        for row in page.rows:
+            if row.kind != "broker":
+                continue
+            if row.pairs.get("deleted"):
+                previous = None
+                continue
+            if previous is not None and _is_change_of(previous, row):
+                changes.append(row)
+            previous = row
+        if "next" not in page.pairs:
+            return changes, str(page.pairs.get("note", ""))
+        after = str(page.pairs["next"])
+
+
+def _is_change_of(previous: Row, row: Row) -> bool:
+    """Whether `row` is the same registration after BROKER CHANGE, and not only fenced or unfenced."""
+    return previous.pairs["uuid"] == row.pairs["uuid"] and previous.pairs["changes"] != row.pairs["changes"]
 
 
 def _read_port(fields: Fields) -> int:

@@ -35,13 +35,18 @@ def with_warnings(reply: RouteReply, warnings: Sequence[str]) -> RouteReply:
 
 async def list_reply(request: ApiRequest, answer: Answer, path: str) -> RouteReply:
     """An array of envelopes. If there are more, a Link header leads to the next page."""
+    return RouteReply(await read_envelopes(request, answer.rows), headers=page_headers(request, answer, path))
+
+
+def page_headers(request: ApiRequest, answer: Answer, path: str) -> dict[str, str]:
+    """The headers of a page of the list at `path`: its offset, and the way to the next page if there is one."""
     headers = {"YAKt-Offset": str(answer.pairs.get("offset", ""))}
     following = answer.pairs.get("next")
     if following is not None:
         headers["YAKt-Next"] = str(following)
         query = urlencode({**request.route_parameters, **request.parameters, "after": str(following)})
         headers["Link"] = f'<{path}?{query}>; rel="next"'
-    return RouteReply(await read_envelopes(request, answer.rows), headers=headers)
+    return headers
 
 
 async def record_reply(request: ApiRequest, answer: Answer, status: int = 200) -> RouteReply:
