@@ -78,11 +78,20 @@ class Cluster:
     # --- deciding
 
     def submit(
-        self, command: Command, *, request: str = "", client: str = "", principal: str = "", **options: Any
+        self,
+        command: Command,
+        *,
+        request: str = "",
+        client: str = "",
+        principal: str = "",
+        is_kafka: bool = False,
+        override_policy: bool = False,
+        **options: Any,
     ) -> CommandOutcome:
-        asked = Request(
-            command, Origin(client=client, request=request, by="test", principal=principal), Options(**options)
+        origin = Origin(
+            client, request=request, by="test", principal=principal, override_policy=override_policy, is_kafka=is_kafka
         )
+        asked = Request(command, origin, Options(**options))
         while (decided := self.active.submit(asked, Instant(self.now), self.now_ms)) is None:
             pass
         assert decided.end_offset <= self.active.end_offset

@@ -36,6 +36,12 @@ def test_locking_brokers_out_has_a_warning(lines, words):
     assert words in run(running(), *lines)
 
 
+def test_replacing_the_brokers_only_password_warns_without_its_mechanism_being_named():
+    cluster = running()
+    run(cluster, "SCRAM SET broker password=old mechanism=SCRAM-SHA-512", "SCRAM DELETE broker mechanism=SCRAM-SHA-256")
+    assert "cannot reconnect" in run(cluster, "SCRAM SET broker password=new")
+
+
 def test_routine_changes_have_none():
     cluster, other_mechanism = running(), "SCRAM SET broker password=new mechanism=SCRAM-SHA-512"
     for line in ("SCRAM SET alice password=new", "SCRAM DELETE alice", other_mechanism, GRANT, FOR_ADMIN):

@@ -45,7 +45,7 @@ def test_below_level_32_a_new_range_is_refused_but_a_stored_one_is_enforced_and_
     assert refused.value.kafka == 35
     assert say(cluster, f"{ADD} permission=DENY host=10.0.0.0/8")["skipped"] == 1
     assert not may_read(cluster, "10.0.0.1:1")
-    assert say(cluster, "ACL DELETE topic/t host=10.0.0.0/8")["deleted"] == 1
+    assert say(cluster, "ACL DELETE topic/t host=10.0.0.0/8 permission=DENY")["deleted"] == 1
 
 
 @pytest.mark.parametrize("host", ["10.0.0.0/33", "10.0.0/8", "10.0.0.0/255.0.0.0", "/8", "::1/129", "name/8", "::/"])

@@ -72,6 +72,7 @@ CRCS = [
     ),
     (c.DeleteQuotas((("user", "alice"),), ("producer_byte_rate",)), 0xC3928811),
     (c.SetScramCredential("alice", 1, "secret", 4096), 0x85EA3DB3),
+    (c.SetScramCredential("alice", None, "secret", 4096), 0x85EA3DB3),  # what a line without mechanism= has become
     (c.UpsertScramCredential("alice", 2, 4096, b"salt", b"salted"), 0x68753846),
     (c.DeleteScramCredentials("alice", 1), 0xD184F20E),
     (c.AddAcls((Acl(2, "t", 3, "User:alice", "*", 3, 3),)), 0x07D0B189),

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.controller.cluster import Cluster
-from tests.controller.typed_lines import run
+from tests.controller.typed_lines import answer_to, run
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata import queries as q
@@ -116,3 +116,14 @@ def test_a_rate_can_be_javas_largest_long():
     assert row.pairs["value"] == 2**63
     with pytest.raises(RefusedError, match="more than 2"):
         cluster.do(c.AlterQuota(ALICE, (QuotaChange(RATE, 1e19),)))
+
+
+@pytest.mark.parametrize("entity", ["user=", "client-id=", "user=alice client-id="])
+def test_an_empty_name_deletes_a_default_only_if_its_quotas_are_named(entity):
+    cluster = Cluster()
+    answer_to(cluster, f"QUOTA SET {entity} producer_byte_rate=1 consumer_byte_rate=1")
+    with pytest.raises(RefusedError, match="is empty") as refused:
+        answer_to(cluster, f"QUOTA DELETE {entity}")
+    quotas = refused.value.message.rpartition(": ")[2]
+    assert answer_to(cluster, f"QUOTA DELETE {entity} {quotas}")["deleted"] == 2
+    assert answer_to(cluster, f"QUOTA DELETE {entity}")["deleted"] == 0

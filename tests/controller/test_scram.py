@@ -7,6 +7,7 @@ import hmac
 import pytest
 
 from tests.controller.cluster import Cluster, code_of
+from tests.controller.typed_lines import answer_to, run
 from yakt.controller.idempotency import command_crc
 from yakt.controller.scram import TURN_ITERATIONS_MAX
 from yakt.errors import RefusedError
@@ -14,6 +15,7 @@ from yakt.metadata import commands as c
 from yakt.metadata import queries as q
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode, shown_record
+from yakt.metadata.scram import is_password
 from yakt.queries.answer import answer
 
 PASSWORD = "correct horse"
@@ -146,3 +148,61 @@ def test_pages_by_user_and_mechanism() -> None:
     assert seen == [(user, f"SCRAM-SHA-{bits}") for user in ("a:1", "b", "c") for bits in (256, 512)]
     with pytest.raises(RefusedError, match="not a key of this list"):
         answer(cluster.image, q.ListScramCredentials(after="x"))
+
+
+def mechanisms_with(cluster, password, user="alice"):
+    rows = cluster.image.scram.rows()
+    return {row.record.mechanism for row in rows if row.record.name == user and is_password(password, row.record)}
+
+
+def with_passwords(*sizes):
+    cluster = Cluster()
+    for size in sizes:
+        run(cluster, f"SCRAM SET alice password=old mechanism=SCRAM-SHA-{size}")
+    return cluster
+
+
+@pytest.mark.parametrize(("sizes", "mechanisms"), [((), {1}), ((256,), {1}), ((512,), {2}), ((256, 512), {1, 2})])
+def test_without_a_mechanism_each_password_of_the_user_is_replaced(sizes, mechanisms):
+    cluster = with_passwords(*sizes)
+    run(cluster, "SCRAM SET alice password=new")
+    assert (mechanisms_with(cluster, "old"), mechanisms_with(cluster, "new")) == (set(), mechanisms)
+    assert len({row.record.salt for row in cluster.image.scram.rows()}) == len(mechanisms)
+
+
+def test_a_password_that_is_not_committed_yet_is_replaced_too():
+    cluster = with_passwords(256)
+    cluster.submit(c.SetScramCredential("alice", 2, "old", 4096))
+    run(cluster, "SCRAM SET alice password=new")
+    assert not mechanisms_with(cluster, "old")
+
+
+def test_with_a_mechanism_the_other_password_stays_for_a_rotation():
+    cluster = with_passwords(256, 512)
+    run(cluster, "SCRAM SET alice password=new mechanism=SCRAM-SHA-256")
+    assert (mechanisms_with(cluster, "old"), mechanisms_with(cluster, "new")) == ({2}, {1})
+
+
+def test_a_repeated_request_replaces_no_later_password():
+    cluster = with_passwords(256, 512)
+    first = answer_to(cluster, "SCRAM SET alice password=new", request="r1")
+    run(cluster, "SCRAM SET alice password=later")
+    assert answer_to(cluster, "SCRAM SET alice password=new", request="r1") == first
+    assert mechanisms_with(cluster, "later") == {1, 2}
+
+
+def test_both_passwords_count_for_the_limit_of_a_turn():
+    cluster = with_passwords(256, 512)
+    cluster.wait(0.1)
+    command = c.SetScramCredential("alice", None, "new", TURN_ITERATIONS_MAX // 4)
+    results = [cluster.submit(command).result for _ in range(3)]
+    assert [getattr(result, "code", "OK") for result in results] == ["OK", "OK", "OVERLOADED"]
+
+
+@pytest.mark.parametrize("name", ["User:alice", '"alice\\r"'])
+def test_a_mistyped_name_does_not_leave_the_old_password_valid_unnoticed(name):
+    cluster = with_passwords(256)
+    with pytest.raises(RefusedError, match=r'you may mean "alice".*override-policy=true'):
+        run(cluster, f"SCRAM SET {name} password=new")
+    answer_to(cluster, f"SCRAM SET {name} password=new override-policy=true")
+    assert len(cluster.image.scram) == 2

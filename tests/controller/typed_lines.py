@@ -13,6 +13,12 @@ def command_of(cluster, line):
     return parse(line).command
 
 
+def answer_to(cluster, line, **options):
+    """The pairs of the answer to a line that may have `override-policy=true`. Raises RefusedError."""
+    request = parse(line)
+    return cluster.do(request.command, override_policy=request.origin.override_policy, **options)
+
+
 def run(cluster, *lines, **options):
     """The warning of the last line."""
     return [cluster.do(command_of(cluster, line), **options) for line in lines][-1].get("warning", "")

@@ -123,7 +123,7 @@ def test_indexes_agree_with_a_scan_through_commits_snapshots_and_failovers(seed)
 
     for _ in range(120):
         command, before = any_command(chance), scan(cluster.active.delta.acls)
-        cluster.submit(command)
+        cluster.submit(command, is_kafka=True)
         cluster.seal()
         if isinstance(command, c.DeleteAcls):
             kept = [acl for acl in before if not any(wanted.matches(acl) for wanted in command.filters)]

@@ -29,7 +29,9 @@ def test_everything_comes_back() -> None:
     cluster.do(c.SetScramCredential("alice", 1, "secret", 4096), request="r5", client="me")
     cluster.do(c.SetScramCredential("alice", 2, "secret", 8192))
     cluster.do(
-        c.AddAcls((Acl(2, "orders", 3, "User:alice", "*", 3, 3), Acl(4, "kafka-cluster", 3, "User:b", "h", 8, 2)))
+        c.AddAcls(
+            (Acl(2, "orders", 3, "User:alice", "*", 3, 3), Acl(4, "kafka-cluster", 3, "User:b", "10.0.0.1", 8, 2))
+        )
     )
     cluster.write(r.DelegationTokenRecord("User:a", "User:b", ("User:c",), 1, 10**15, 10**14, "token"))
     assert_equal(cluster.reload(), cluster.image, offsets=False)
@@ -38,7 +40,7 @@ def test_everything_comes_back() -> None:
     cluster.lead()
     cluster.do(c.DeleteTopic("t"))
     cluster.do(c.DeleteScramCredentials("alice"))
-    assert cluster.do(c.DeleteAcls((AclFilter(),)))["deleted"] == 2
+    assert cluster.do(c.DeleteAcls((AclFilter(),)), is_kafka=True)["deleted"] == 2
     cluster.do(c.DeleteToken("token"))
     cluster.broker(3)
     assert cluster.image.brokers.get(3).changes == 1  # type: ignore[union-attr]

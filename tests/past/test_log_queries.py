@@ -506,7 +506,7 @@ async def test_the_history_of_a_user(client: Client) -> None:
         "ACL ADD topic/t principal=User:alice operation=READ",
         "ACL ADD topic/t principal=User:bob operation=READ",
         "ACL DELETE topic/t by=eve",
-        "QUOTA DELETE user=alice client-id=",
+        "QUOTA DELETE user=alice client-id= producer_byte_rate",
         "SCRAM DELETE alice",
     ):
         await client.ask(line)

@@ -1,4 +1,4 @@
-"""Names that match nobody: the warning of the write, the finding of CHECK, and its advice."""
+"""Names that match nobody: the refusal or the warning of the write, the finding of CHECK, and its advice."""
 
 import json
 import shlex
@@ -10,6 +10,7 @@ from tests.controller.typed_lines import run
 from tests.queries.profiles import GOOD_NODE
 from yakt.console.command_words import read_command
 from yakt.console.dialect import Dialect
+from yakt.errors import RefusedError
 from yakt.image.access import AccessRules
 from yakt.metadata import acls
 from yakt.metadata.commands import AddAcls
@@ -25,6 +26,14 @@ def deny(resource="topic/orders", principal="User:alice", host="*", pattern="LIT
 
 def quota(entity, rate=1024):
     return f"QUOTA SET {entity} producer_byte_rate={rate}"
+
+
+def refuse_and_store(cluster, line):
+    """The refusal of a DENY, which Kafka's protocol then stores."""
+    with pytest.raises(RefusedError, match="deny nothing") as refused:
+        run(cluster, line)
+    run(cluster, line, is_kafka=True)
+    return refused.value.message
 
 
 def start_check(cluster, **facts):
@@ -79,7 +88,7 @@ ODD_TOPICS = ["topic/orders\r", "topic/ord*", "topic/a,orders", "topic/a orders"
 def test_the_advice_replaces_a_mistyped_deny_by_one_that_denies(line, principal):
     cluster = Cluster()
     run(cluster, "ACL ADD topic/* principal=User:* operation=ALL")
-    assert "delete the ACL with the wrong name" in run(cluster, line)
+    refuse_and_store(cluster, line)
     assert may_delete(cluster, principal)
     assert finding(cluster)["count"] == 1
     follow_advice(cluster)
@@ -96,13 +105,16 @@ def test_the_advice_replaces_a_mistyped_deny_by_one_that_denies(line, principal)
         (deny("topic/a/b"), "matches no topic"),
         (deny(host="client1"), "matches no client"),
         (deny(host="10.0.0.1:9092"), "matches no client"),
+        (deny(host="10.0.0.256"), "matches no client"),
+        (deny(host="010.0.0.1"), "matches no client"),
+        (deny(host="2001:db8:7"), "matches no client"),
         (quota("user=*"), "set the default with user="),
         (quota('client-id=" "'), "is blank"),
     ],
 )
 def test_the_advice_removes_a_name_whose_meaning_is_unknown(line, words):
     cluster = Cluster()
-    assert words in run(cluster, line)
+    assert words in (refuse_and_store(cluster, line) if "DENY" in line else run(cluster, line))
     follow_advice(cluster)
     assert not list(cluster.image.acls.rows())
     assert not quotas(cluster)
@@ -113,8 +125,8 @@ def test_the_advice_removes_a_name_whose_meaning_is_unknown(line, words):
     [
         ('SCRAM SET "alice\\r" password=x', 'The user "alice\\r" must match exactly, so you may mean "alice".'),
         ("SCRAM SET User:alice password=x", 'you may mean "alice"'),
-        (deny("user/user:alice"), 'you may mean "User:alice"'),
-        (deny("group/app*"), '"app" with pattern=PREFIXED'),
+        (deny("user/user:alice").replace("DENY", "ALLOW"), 'you may mean "User:alice"'),
+        (deny("group/app*").replace("DENY", "ALLOW"), '"app" with pattern=PREFIXED'),
         ('ACL ADD "transactional-id/a\\r" principal=User:a operation=WRITE', 'you may mean "a"'),
     ],
 )
@@ -163,9 +175,8 @@ def test_legitimate_names_raise_no_alarm():
 def test_many_denials_are_counted_in_pieces_and_few_are_advised():
     cluster = Cluster()
     hosts = [f"::{number:x}" for number in range(2 * access.PIECE)]  # as Kafka's protocol can store them
-    cluster.do(
-        AddAcls(tuple(acls.Acl(acls.TOPIC_TYPE, "t", acls.LITERAL, "User:a", host, acls.ALL, 2) for host in hosts))
-    )
+    denials = tuple(acls.Acl(acls.TOPIC_TYPE, "t", acls.LITERAL, "User:a", host, acls.ALL, 2) for host in hosts)
+    cluster.do(AddAcls(denials), is_kafka=True)
     assert len(list(start_check(cluster).work_out([]))) == 2
     found = finding(cluster)
     assert (found["count"], len(found["examples"]), found["advice"].count("ACL DELETE")) == (len(hosts), 3, 3)
@@ -176,5 +187,5 @@ def test_quotas_are_named_only_to_a_user_who_may_list_them():
     run(cluster, quota("user=User:a"), "ACL ADD cluster/ principal=User:ann operation=DESCRIBE")
     viewer = AccessRules(frozenset()).viewer(lambda: cluster.image, "User:ann", "127.0.0.1:1")
     assert finding(cluster, viewer=viewer) is None
-    run(cluster, deny(principal="user:a"))
+    run(cluster, deny(principal="user:a"), is_kafka=True)
     assert finding(cluster, viewer=viewer)["examples"] == ["user:a"]

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import compress
 from typing import TypeAlias
 
-from yakt.metadata.acls import ANY, MATCH, PREFIXED, WILDCARD, AclFilter
+from yakt.metadata.acls import ANY, MATCH, PREFIXED, WILDCARD, AclFilter, comparable_host
 from yakt.metadata.records import AccessControlEntryRecord
 
 _Entry: TypeAlias = tuple[str, int]
@@ -20,21 +20,27 @@ _Entry: TypeAlias = tuple[str, int]
 
 
 def select_acls(
-    existing: Iterable[AccessControlEntryRecord], filters: Sequence[AclFilter]
+    existing: Iterable[AccessControlEntryRecord], filters: Sequence[AclFilter], *, compares_addresses: bool = False
 ) -> Iterator[tuple[int, AccessControlEntryRecord] | None]:
-    """Yield each selected ACL with the number of its filter, and None after each other step, where one can pause."""
+    """Yield each selected ACL with the number of its filter, and None after each other step, where one can pause.
+
+    With `compares_addresses`, this selects as `AclFilter.selects` does, and otherwise as `AclFilter.matches`.
+    """
+    host_key = comparable_host if compares_addresses else str
     shapes: dict[tuple[tuple[bool, ...], bool], dict[tuple[object, ...], list[_Entry]]] = {}
     for number, one in sorted(enumerate(filters), key=lambda pair: pair[1].resource_name or ""):
         is_match = one.pattern == MATCH and one.resource_name is not None
         resource = (None, ANY) if one.pattern == MATCH else (one.resource_name, one.pattern)
-        wanted = (one.resource_type, *resource, one.principal, one.host, one.operation, one.permission, one.id)
+        host = None if one.host is None else host_key(one.host)
+        wanted = (one.resource_type, *resource, one.principal, host, one.operation, one.permission, one.id)
         shape = tuple(part not in (None, ANY) for part in wanted)
         entries = shapes.setdefault((shape, is_match), {}).setdefault(tuple(compress(wanted, shape)), [])
         entries.append((one.resource_name or "", number))
         yield None
     for acl in existing:
         resource = (acl.resource_name, acl.pattern_type)
-        parts = (acl.resource_type, *resource, acl.principal, acl.host, acl.operation, acl.permission_type, acl.id)
+        host = host_key(acl.host)
+        parts = (acl.resource_type, *resource, acl.principal, host, acl.operation, acl.permission_type, acl.id)
         for (shape, is_match), by_values in shapes.items():
             entries = by_values.get(tuple(compress(parts, shape)), [])
             for _, number in _covered(entries, acl) if is_match else entries:

@@ -9,6 +9,7 @@ from yakt.metadata.answers import Pairs
 from yakt.metadata.commands import SetScramCredential
 from yakt.metadata.request import Origin
 from yakt.metadata.rows import RememberedRequest
+from yakt.metadata.scram_mechanisms import DEFAULT_MECHANISM
 
 
 def command_crc(command: object) -> int:
@@ -16,10 +17,11 @@ def command_crc(command: object) -> int:
 
     The log keeps this number, so a command must always give the same one: it is made from the name of the command's
     class, and from its fields with their names. A password is left out, because whoever reads the log could otherwise
-    test guesses against it.
+    test guesses against it. SCRAM SET without a mechanism has the number of the default mechanism, as in earlier
+    releases.
     """
     if isinstance(command, SetScramCredential):
-        command = msgspec.structs.replace(command, password="")
+        command = msgspec.structs.replace(command, password="", mechanism=command.mechanism or DEFAULT_MECHANISM)
     checksum: int = google_crc32c.value(type(command).__name__.encode() + msgspec.msgpack.encode(command))
     return checksum
 

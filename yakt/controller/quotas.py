@@ -64,6 +64,16 @@ def delete(state: State, command: DeleteQuotas, context: DecisionContext) -> Dec
     records: list[Record] = [
         ClientQuotaRecord(entity, key, 0.0, True) for key in wanted if state.quotas.get((named, key)) is not None
     ]
+
+    # `user=$NAME` selects the default if the variable is not set. Whoever means the default can name its quotas.
+    defaults = [kind for kind, name in command.entity if name is None]
+    if defaults and records and not command.keys:
+        stored = " ".join(key for key in keys if state.quotas.get((named, key)) is not None)
+        raise errors.bad_argument(
+            defaults[0],
+            f"{defaults[0]}= is empty, which selects a default for many clients, so nothing was deleted. Write a name "
+            f"after it. If you mean the default, name the quotas to delete: {stored}",
+        )
     return Decision(records, {"deleted": len(records)})
 
 

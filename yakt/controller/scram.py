@@ -2,30 +2,65 @@
 
 import hashlib
 
+from msgspec.structs import replace
+
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.errors import RefusedError
+from yakt.image.lookups import scram_credentials
 from yakt.image.state import State
+from yakt.metadata import errors
 from yakt.metadata.commands import DeleteScramCredentials, SetScramCredential, UpsertScramCredential
+from yakt.metadata.mistyped_names import scram_mistake
 from yakt.metadata.records import Record, RemoveUserScramCredentialRecord
 from yakt.metadata.scram import check_credential, credential_of, derive_credential, no_credential
-from yakt.metadata.scram_mechanisms import SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import DEFAULT_MECHANISM, SCRAM_MECHANISMS
 
 TURN_ITERATIONS_MAX = 65_536
 """The limit on hash iterations for all passwords in one turn: about 40 ms, during which no other client is served."""
 
 
 def set_password(state: State, command: SetScramCredential, context: DecisionContext) -> Decision:
-    """SCRAM SET: derive the credential from a password with a new salt, as Kafka's own tool does."""
+    """SCRAM SET: derive each credential from a password with a new salt, as Kafka's own tool does."""
     check_credential(command)
+    if not context.origin.override_policy:
+        _check_not_mistyped(state, command.user)
+    mechanisms = _mechanisms_to_set(state, command)
+    _count_iterations(context, command.iterations * len(mechanisms))
+    records: list[Record] = []
+    for mechanism in mechanisms:
+        # Hashing removes the fixed bits of the UUIDs, which would distinguish this salt from the fake salt of an
+        # unknown user.
+        salt = hashlib.sha256(context.new_uuid() + context.new_uuid()).digest()
+        records.append(derive_credential(replace(command, mechanism=mechanism), salt))
+    return Decision(records, {})
+
+
+def _check_not_mistyped(state: State, user: str) -> None:
+    """Raise RefusedError for a name such as `User:alice`, which would leave the old password of alice valid."""
+    mistake = scram_mistake(user)
+    if mistake is not None and any(scram_credentials(state, meant) for meant in mistake.meant):
+        raise errors.bad_argument(
+            "user",
+            f"{mistake.sentence} That user would keep the old password, so nothing was set. If the name is right as it "
+            "is, add override-policy=true",
+        )
+
+
+def _mechanisms_to_set(state: State, command: SetScramCredential) -> list[int]:
+    """Without a mechanism, all that the user has: a credential that is left would keep the old password valid."""
+    if command.mechanism is not None:
+        return [command.mechanism]
+    return [credential.mechanism for credential in scram_credentials(state, command.user)] or [DEFAULT_MECHANISM]
+
+
+def _count_iterations(context: DecisionContext, iterations: int) -> None:
+    """Raise RefusedError (OVERLOADED) if this turn has no time left for so many hash iterations."""
     if context.hashed_at != context.now:
-        context.hashed_at, context.hash_iterations = context.now, 0
-    if context.hash_iterations + command.iterations > TURN_ITERATIONS_MAX:
+        context.hashed_at = context.now
+        context.hash_iterations = 0
+    if context.hash_iterations + iterations > TURN_ITERATIONS_MAX:
         raise RefusedError("OVERLOADED", "too many passwords are being set at the same time; try again", retry=True)
-    context.hash_iterations += command.iterations
-    # Hashing removes the fixed bits of the UUIDs, which would distinguish this salt from the fake salt of an unknown
-    # user.
-    salt = hashlib.sha256(context.new_uuid() + context.new_uuid()).digest()
-    return Decision([derive_credential(command, salt)], {})
+    context.hash_iterations += iterations
 
 
 def upsert(state: State, command: UpsertScramCredential, context: DecisionContext) -> Decision:

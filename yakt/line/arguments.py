@@ -399,15 +399,22 @@ class AclResource(msgspec.Struct, frozen=True):
 
 
 class AclHost(_WrittenPlainly, frozen=True):
-    """The host of an ACL. An IPv6 address is written as Kafka compares it: an ACL of `::1` would never apply."""
+    """The host of an ACL. An IPv6 address is written as brokers compare it: they would ignore an ACL of `::1`.
 
+    With `is_filter`, a port or a zone stays, so that the filter does not select the ACLs of the whole address.
+    """
+
+    is_filter: bool = False
     form: str = "host"
     choices: tuple[str, ...] = ()
 
     def read(self, value: Value) -> str:
         """See `ArgumentType.read`."""
         text = Text(1024, low=1).read(value)
-        return acls.host_of(text) if text.count(":") > 1 and "/" not in text else text
+        is_ipv6 = text.count(":") > 1 and "/" not in text
+        if not is_ipv6:
+            return text
+        return acls.comparable_host(text) if self.is_filter else acls.host_of(text)
 
 
 class HistorySubject(msgspec.Struct, frozen=True):

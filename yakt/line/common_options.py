@@ -37,8 +37,9 @@ _REASON = Option(key="reason", type=Text(1024), text="why the change is made; st
 _OVERRIDE_POLICY = Option(
     key="override-policy",
     type=Boolean(),
-    text="true: ignore the topic policies, the protection of Kafka's internal topics, and the check that a restarted "
-    "broker can apply its configs; needs ALTER on cluster/, and is stored with the records for auditing",
+    text="true: ignore the topic policies, the protection of Kafka's internal topics, the check that a restarted "
+    "broker can apply its configs, and the checks for slips in ACLs and user names; "
+    "needs ALTER on cluster/, and is stored with the records for auditing",
 )
 _READ = Option(
     key="read",

@@ -1,10 +1,11 @@
 """Recognizes names that probably match nobody, and says what was meant. Pure.
 
 The names in ACLs, quotas and SCRAM credentials are compared exactly, and need not exist. So a name with the carriage
-return of a list from Windows is stored, and then applies to nobody. Kafka accepts such names, and a few may be meant,
-so they are only reported.
+return of a list from Windows is stored, and then applies to nobody. Kafka accepts such names, and a few may be meant.
+So they are only reported, unless they would leave access in place (`yakt.controller.acl_guards`).
 """
 
+import ipaddress
 import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -42,12 +43,30 @@ class Mistake(NamedTuple):
     @property
     def sentence(self) -> str:
         """The mistake and its correction, for the user."""
-        return f"The {self.part.replace('_', ' ')} {_shown(self.given)} {self.problem}."
+        return f"The {self.part.replace('_', ' ')} {shown_name(self.given)} {self.problem}."
 
 
 def acl_mistakes(acl: acls.Acl) -> list[Mistake]:
     """The mistakes in the principal, the resource name and the host of an ACL."""
-    found = (_of_principal("principal", acl.principal), _of_resource(acl), _of_host(acl.host))
+    found = (_of_principal("principal", acl.principal), _of_resource(acl, acl.resource_name), _of_host(acl.host))
+    return [mistake for mistake in found if mistake is not None]
+
+
+def filter_mistakes(wanted: acls.AclFilter) -> list[Mistake]:
+    """The mistakes in those names that a filter of ACLs has."""
+    found = []
+    if wanted.principal is not None:
+        has_type = ":" in wanted.principal
+        with_type = _of_name("principal", wanted.principal, f"User:{wanted.principal}")
+        found.append(_of_principal("principal", wanted.principal) if has_type else with_type)
+    if wanted.resource_name is not None:
+        found.append(_of_resource(wanted, wanted.resource_name))
+    if wanted.host is not None:
+        # A filter finds an address in any spelling. ACL ADD stores an IPv6 address without its port and its zone.
+        host = acls.comparable_host(wanted.host)
+        is_ipv6 = host.count(":") > 1 and "/" not in host
+        with_more = _of_name("host", host, acls.host_of(host)) if is_ipv6 else None
+        found.append(with_more or _of_host(host))
     return [mistake for mistake in found if mistake is not None]
 
 
@@ -111,16 +130,18 @@ def _unless_lower_case(meant: str, given: str) -> str:
 
 def _of_name(part: str, given: str, meant: str) -> Mistake | None:
     if variable := _VARIABLE.search(given):
-        return Mistake(part, given, f"is used as it is written: replace {_shown(variable[0])} by its value")
+        return Mistake(part, given, f"is used as it is written: replace {shown_name(variable[0])} by its value")
     if not meant:
         return Mistake(part, given, "is blank: write the name")
     if meant != given:
-        return Mistake(part, given, f"must match exactly, so you may mean {_shown(meant)}", [meant])
+        return Mistake(part, given, f"must match exactly, so you may mean {shown_name(meant)}", [meant])
     return None
 
 
 def _of_list(part: str, given: str, names: Sequence[str]) -> Mistake:
-    return Mistake(part, given, f"is one name, not a list: add an ACL for each, such as {_shown(names[0])}", names)
+    return Mistake(
+        part, given, f"is one name, not a list: send one command for each, such as {shown_name(names[0])}", names
+    )
 
 
 def _of_principal(part: str, principal: str) -> Mistake | None:
@@ -134,13 +155,12 @@ def _of_principal(part: str, principal: str) -> Mistake | None:
     if not name:
         return Mistake(part, principal, "has no name after its type: write one, as in User:alice")
     if name.endswith("*") and name != acls.WILDCARD:
-        return Mistake(part, principal, "is no pattern, as only User:* is a wildcard: add an ACL for each user")
+        return Mistake(part, principal, "is no pattern, as only User:* is a wildcard: send one command for each user")
     return _of_name(part, principal, meant)
 
 
-def _of_resource(acl: acls.Acl) -> Mistake | None:
+def _of_resource(acl: acls.Acl | acls.AclFilter, given: str) -> Mistake | None:
     part = "resource_name"
-    given = acl.resource_name
     if _PLAIN_NAME.fullmatch(given) and (given != acls.WILDCARD or acl.pattern == acls.LITERAL):
         return None
 
@@ -157,7 +177,9 @@ def _of_resource(acl: acls.Acl) -> Mistake | None:
         return _of_list(part, given, listed)
     prefix = meant.rstrip("*")
     if prefix not in ("", meant) and "*" not in prefix and (not is_topic or _PLAIN_NAME.fullmatch(prefix)):
-        problem = f"is no pattern, as only a lone * is a wildcard: you may mean {_shown(prefix)} with pattern=PREFIXED"
+        problem = (
+            f"is no pattern, as only a lone * is a wildcard: you may mean {shown_name(prefix)} with pattern=PREFIXED"
+        )
         return Mistake(part, given, problem, [prefix], acls.PREFIXED)
     if is_topic and not _PLAIN_NAME.fullmatch(meant) and not _VARIABLE.search(meant):
         return Mistake(part, given, "matches no topic: use only ASCII letters, digits, '.', '_' and '-'")
@@ -165,12 +187,25 @@ def _of_resource(acl: acls.Acl) -> Mistake | None:
 
 
 def _of_host(host: str) -> Mistake | None:
-    if ":" not in host and _ADDRESS.fullmatch(host):
+    if ":" not in host and _is_address(host):
         return None
     listed = [_as_java_writes_host(one) for one in _BETWEEN_ITEMS.split(_trimmed(host)) if one]
-    if not listed or not all(map(_ADDRESS.fullmatch, listed)):
+    if not listed or not all(map(_is_address, listed)):
         return Mistake("host", host, "matches no client: write an IP address without a port, or *")
     return _of_list("host", host, listed) if len(listed) > 1 else _of_name("host", host, listed[0])
+
+
+def _is_address(host: str) -> bool:
+    """Whether a client can have this host. `10.0.0.256` and `010.0.0.1` only look like addresses."""
+    if not _ADDRESS.fullmatch(host):
+        return False
+    if host == acls.WILDCARD or "/" in host:  # `check_new_host` refuses an invalid range.
+        return True
+    try:
+        ipaddress.ip_address(host.strip("[]"))
+    except ValueError:
+        return False
+    return True
 
 
 def _as_java_writes_host(host: str) -> str:
@@ -178,7 +213,7 @@ def _as_java_writes_host(host: str) -> str:
     return acls.host_of(host) if is_plain_ipv6 else host
 
 
-def _shown(name: str) -> str:
-    """Always in quotes, so that the full stop of a sentence is not taken for a part of the name."""
+def shown_name(name: str) -> str:
+    """A name for a message. It is always in quotes, so that a full stop after it is not taken for a part of it."""
     word = as_word(name if len(name) <= SHOWN_MAX else f"{name[: SHOWN_MAX // 2]}…{name[-SHOWN_MAX // 2 :]}")
     return word if word.startswith('"') else f'"{word}"'

@@ -28,7 +28,8 @@ def credential_of(
 
 
 def derive_credential(command: SetScramCredential, salt: bytes) -> UserScramCredentialRecord:
-    """The credential for a password. This takes milliseconds."""
+    """The credential for a password, from a command that names its mechanism. This takes milliseconds."""
+    assert command.mechanism is not None
     salted = hashlib.pbkdf2_hmac(HASHES[command.mechanism], command.password.encode(), salt, command.iterations)
     return credential_of(command.user, command.mechanism, salt, salted, command.iterations)
 

@@ -17,20 +17,16 @@ from yakt.metadata.commands import SetScramCredential
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import THIS_NODE, Options, Request
 from yakt.metadata.scram import derive_credential
-from yakt.metadata.scram_mechanisms import ITERATIONS_MIN
+from yakt.metadata.scram_mechanisms import DEFAULT_MECHANISM, ITERATIONS_MIN
 from yakt.node.service import NodeService
 
 PAUSE_S = 1.0
 _SALT_BYTES = 32
-_SCRAM_SHA_256 = 1
-"""Only the default mechanism of SCRAM SET is used. A credential for the other mechanism would stay valid after a
-password change.
-"""
 
 
 def first_credential(user: str, file: Path) -> UserScramCredentialRecord:
     """The first user's credential, for a cluster whose first records have other users too. Raises ValueError."""
-    command = SetScramCredential(user, _SCRAM_SHA_256, read_password(file), ITERATIONS_MIN)
+    command = SetScramCredential(user, DEFAULT_MECHANISM, read_password(file), ITERATIONS_MIN)
     return derive_credential(command, secrets.token_bytes(_SALT_BYTES))
 
 
@@ -54,7 +50,7 @@ async def set_first_password(config: Config, service: NodeService) -> None:
             logger.warning(str(lockout))
             return
         try:
-            command = SetScramCredential(user, _SCRAM_SHA_256, read_password(file), ITERATIONS_MIN)
+            command = SetScramCredential(user, DEFAULT_MECHANISM, read_password(file), ITERATIONS_MIN)
         except ValueError as exc:
             if str(exc) != logged:
                 logged = str(exc)

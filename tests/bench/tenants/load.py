@@ -141,6 +141,6 @@ _LINES = (
 REQUESTS: dict[str, Load] = {**KAFKA_REQUESTS, **{text: _line(text) for text in _LINES}}
 SCANS: dict[str, Load] = {
     "describe all ACLs": lambda controller, _: _count_acls(controller),
-    **{text: _line(text, has_rows=False) for text in ("ACL LIST host=::1", "ACL DELETE topic/ host=::1")},
+    **{text: _line(text, has_rows=False) for text in ("ACL LIST host=::1", "ACL DELETE host=::1")},
     **{text: _line(text) for text in ("QUOTA LIST limit=10000", "SCRAM LIST limit=10000", "CHECK")},
 }

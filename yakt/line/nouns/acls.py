@@ -14,7 +14,6 @@ from yakt.metadata.commands import AddAcls, DeleteAcls
 from yakt.metadata.queries import ListAcls
 
 _PRINCIPAL = Text(32767, low=1, form="TYPE:NAME")
-_HOST = AclHost()
 _PERMISSION = Choice.of_numbers(acls.PERMISSIONS)
 _RESOURCE = ("resource_type", "resource_name")
 _WHERE = Argument(
@@ -32,7 +31,7 @@ _FILTER = (
         text="only this pattern type; MATCH: all ACLs that apply to the resource, including wildcard and prefixed ones",
     ),
     Option(key="principal", type=_PRINCIPAL, text="only this principal, such as User:alice"),
-    Option(key="host", type=_HOST, text="only this host"),
+    Option(key="host", type=AclHost(is_filter=True), text="only this host, in any spelling of its address"),
     Option(key="operation", type=Choice.of_numbers(acls.OPERATIONS), text="only this operation"),
     Option(key="permission", type=_PERMISSION, text="only ACLs that allow, or only those that deny"),
 )
@@ -107,7 +106,7 @@ ACLS = (
             ),
             Option(
                 key="host",
-                type=_HOST,
+                type=AclHost(),
                 text=(
                     "the client address that the ACL applies to; with metadata.version 32 or later, also a CIDR "
                     "range such as 10.0.0.0/8 (default: *)"
@@ -123,6 +122,7 @@ ACLS = (
         notes=(
             "One ACL is created for each operation. If any is refused, none is added. ACLs that already exist "
             "are skipped.",
+            "A DENY with a name that looks mistyped needs override-policy=true.",
         ),
         examples=(
             Example(line="ACL ADD topic/orders principal=User:alice operation=READ,WRITE", text="adds two ACLs"),
@@ -161,11 +161,16 @@ ACLS = (
                 split=lambda filters: _split_filter(filters[0]),
             ),
         ),
-        arguments=(_WHERE,),
+        arguments=(msgspec.structs.replace(_WHERE, text="only ACLs on this resource"),),
         options=_FILTER,
         refuse=_refuse_without_filter,
         rows=("acl",),
         reply=("offset", "deleted"),
+        notes=(
+            "A DENY is deleted only with permission=DENY or id=, because its principal may gain access.",
+            "These need override-policy=true: topic/ without a name, which means every topic; a name that looks "
+            "mistyped and matches no ACL; and with allow_without_acl, the last ACL of a resource.",
+        ),
         examples=(
             Example(line="ACL DELETE topic/orders principal=User:alice", text="the ACLs of alice for this topic"),
         ),

@@ -121,7 +121,7 @@ QUOTAS = (
             Argument(
                 name="KEY",
                 type=Choice(_QUOTA_KEYS),
-                text="the quota to delete (default: all)",
+                text="the quota to delete (default: all; required if the entity has an empty name)",
                 fields=("keys",),
                 required=False,
                 repeated=True,

@@ -5,10 +5,9 @@ from yakt.line.common_options import FULL
 from yakt.line.registry import Argument, CommandSpec, Example, Option
 from yakt.metadata.commands import DeleteScramCredentials, SetScramCredential
 from yakt.metadata.queries import ListScramCredentials
-from yakt.metadata.scram_mechanisms import ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_MECHANISMS
+from yakt.metadata.scram_mechanisms import DEFAULT_MECHANISM, ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_MECHANISMS
 
 _MECHANISM = Choice.of_numbers({name: number for number, name in SCRAM_MECHANISMS.items()})
-_DEFAULT_MECHANISM = 1
 _USER = Argument(name="user", type=Text(32767, low=1), text="the name of the user")
 
 SCRAM = (
@@ -17,7 +16,7 @@ SCRAM = (
         kind="write",
         text="Create or change the SCRAM password with which a user logs in.",
         command=SetScramCredential,
-        defaults={"mechanism": _DEFAULT_MECHANISM, "iterations": ITERATIONS_MIN},
+        defaults={"mechanism": None, "iterations": ITERATIONS_MIN},
         arguments=(_USER,),
         options=(
             Option(
@@ -30,7 +29,7 @@ SCRAM = (
             Option(
                 key="mechanism",
                 type=_MECHANISM,
-                text=f"the SASL mechanism (default: {SCRAM_MECHANISMS[_DEFAULT_MECHANISM]})",
+                text="set only the password for this SASL mechanism",
             ),
             Option(
                 key="iterations",
@@ -43,10 +42,11 @@ SCRAM = (
             "The active controller generates a salt, derives keys from the password, and stores only those. "
             "Without TLS, the password is sent in clear text to this node, and from there to the active "
             "controller.",
-            "A user has one credential for each mechanism. Setting it again replaces it.",
+            "A user can have one password for each mechanism. Without mechanism=, each of them is replaced, and a new "
+            f"user gets one for {SCRAM_MECHANISMS[DEFAULT_MECHANISM]}.",
         ),
         examples=(
-            Example(line="SCRAM SET alice password=secret", text="for SCRAM-SHA-256"),
+            Example(line="SCRAM SET alice password=secret", text="no older password of alice stays valid"),
             Example(
                 line="SCRAM SET alice password=secret mechanism=SCRAM-SHA-512 iterations=8192", text="for SCRAM-SHA-512"
             ),
