@@ -7,20 +7,18 @@ from pathlib import Path
 import attrs
 import pytest
 
-from tests.controller.cluster import Cluster
-from tests.controller.kafka_commands import A, register
 from tests.ops.backup.snapshots import NAME, SNAPSHOT_ID, snapshot_bytes
+from tests.ops.backup.states import NOW_MS, parse, resource_of, state
 from yakt import cli
 from yakt.errors import RefusedError, StorageError
 from yakt.ids import Uuid
-from yakt.image import snapshot
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.metadata import acls, retention
 from yakt.metadata import records as r
 from yakt.metadata.broker_configs import conflicts
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.config_keys import check_rules
-from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
+from yakt.metadata.rows import TOPIC_CONFIG
 from yakt.ops.backup import kept_settings as deciding
 from yakt.ops.backup.backup_file import Backup, read_backup
 from yakt.ops.backup.kept_settings import BrokerFiles
@@ -29,43 +27,11 @@ from yakt.ops.backup.restore_report import describe_merge
 
 DAY, WEEK, YEAR = (str(days * 86_400_000) for days in (1, 7, 365))
 TIERED = "remote.storage.enable=true"
-NOW_MS = 1_700_000_000_000
-
-
-def _broker_records():
-    cluster = Cluster()
-    register(cluster, 1, (A,))
-    register(cluster, 2, (Uuid(b"b" * 16),))
-    return [
-        one for one in snapshot.records(cluster.image) if type(one) in (r.FeatureLevelRecord, r.RegisterBrokerRecord)
-    ]
-
-
-BROKERS = _broker_records()
-
-
-def parse(configs):
-    return dict(word.split("=") for word in configs.split()) if isinstance(configs, str) else configs
-
-
-def state(resources, *more):
-    """An image with two brokers, and with configs by names such as `t`, `broker/` and `broker/1`."""
-    records = [*BROKERS, *more]
-    for name, configs in resources.items():
-        resource = _resource(name)
-        if resource[0] == TOPIC_CONFIG:
-            records.append(r.TopicRecord(name, Uuid(name.encode().ljust(16))))
-        records += (r.ConfigRecord(*resource, key, value) for key, value in parse(configs).items())
-    return snapshot.load([records], 1000, 1, NOW_MS, ())
-
-
-def _resource(name):
-    return (BROKER_CONFIG, name.removeprefix("broker/")) if name.startswith("broker/") else (TOPIC_CONFIG, name)
 
 
 def restored(backup, newer, files="", has_tiered_storage=False):
     image = merge(state(backup), state(newer), BrokerFiles(parse(files), has_tiered_storage)).image
-    return {name: image.configs_set(*_resource(name)) for name in {*backup, *newer}}
+    return {name: image.configs_set(*resource_of(name)) for name in {*backup, *newer}}
 
 
 def report(backup, newer):

@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from tests.ops.backup.snapshots import NAME, snapshot_bytes
-from tests.ops.backup.test_kept_settings import NOW_MS, state
+from tests.ops.backup.states import NOW_MS, state
 from yakt import cli
 from yakt.config.settings import AccessConfig
 from yakt.ids import Uuid
