@@ -5,18 +5,22 @@ import pytest
 from tests.kafka.harness import error_codes, running_follower
 from tests.kafka.requests import sample
 from tests.node.cluster import parse
+from yakt.ids import Uuid
+from yakt.image.access import AccessRules
 from yakt.kafka import apis, codec
 from yakt.kafka.apis import APIS
-from yakt.kafka.authorization import UNCONFIGURED
+from yakt.kafka.authorization import UNCONFIGURED, Authorizer
 from yakt.kafka.error_codes import ErrorCode
-from yakt.kafka.messages import configs, connections, security, topics
+from yakt.kafka.messages import configs, connections, security, tokens, topics
 from yakt.metadata.acls import OPERATIONS
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 
 OWN_ACL = security.CreateAclsRequest((security.AclCreation(2, "t", 3, "User:eve", "*", OPERATIONS["ALL"], 3),))
 ALL_ACLS = security.DeleteAclsFilter(1, None, 1, None, None, 1, 1)
 FORWARDED = [api for api in APIS.values() if api.is_forwardable]
 ALLOWED_BY_OWNERSHIP = (apis.RENEW_DELEGATION_TOKEN, apis.EXPIRE_DELEGATION_TOKEN)
 OF_ACLS = (apis.CREATE_ACLS, apis.DELETE_ACLS)
+OF_OTHER_USERS = (apis.ALTER_USER_SCRAM_CREDENTIALS, apis.CREATE_DELEGATION_TOKEN)
 DENIALS = {
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     ErrorCode.GROUP_AUTHORIZATION_FAILED,
@@ -58,15 +62,22 @@ async def test_a_user_without_an_acl_is_denied_once_the_cluster_has_one(server, 
 
 
 @pytest.mark.parametrize("api", [api for api in FORWARDED if api not in OF_ACLS], ids=lambda api: api.name)
-async def test_a_cluster_without_acls_denies_nothing(server, api):
+async def test_a_cluster_without_acls_denies_nothing_else(server, api):
     client = await server.connect()
-    response = await client.forward("eve", api, api.max_version, sample(api.request, api.max_version))
+    user = "ANONYMOUS" if api in OF_OTHER_USERS else "eve"
+    response = await client.forward(user, api, api.max_version, sample(api.request, api.max_version))
     assert not error_codes(response) & DENIALS
 
 
 @pytest.mark.parametrize(
     ("caller", "user", "is_denied"),
-    [("eve", "admin", True), ("admin", "admin", False), ("eve", "new", False), ("ANONYMOUS", "admin", False)],
+    [
+        ("eve", "admin", True),
+        ("eve", "new", True),
+        ("admin", "admin", False),
+        ("new", "new", False),
+        ("ANONYMOUS", "admin", False),
+    ],
 )
 @pytest.mark.parametrize("mechanism", [1, 2])
 async def test_without_acls_nobody_who_has_logged_in_takes_over_another_user(
@@ -79,6 +90,178 @@ async def test_without_acls_nobody_who_has_logged_in_takes_over_another_user(
     [result] = (await client.forward(caller, apis.ALTER_USER_SCRAM_CREDENTIALS, 0, request)).results
     assert result.error_code == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED if is_denied else 0)
     assert not is_denied or "ignore_acls = true" in result.error_message
+
+
+@pytest.mark.parametrize(("owner", "is_denied"), [("admin", True), ("eve", False), (None, False)])
+async def test_without_acls_nobody_who_has_logged_in_gets_the_token_of_another_user(server, owner, is_denied):
+    client = await server.connect()
+    response = await client.forward(
+        "eve", apis.CREATE_DELEGATION_TOKEN, 3, tokens.CreateDelegationTokenRequest("User", owner)
+    )
+    without_key = ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED
+    assert response.error_code == (ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED if is_denied else without_key)
+
+
+async def assert_denied_until_ignore_acls(server, send):
+    """`send` takes a client, and returns the result of a request of eve."""
+    offset = server.service.applied_end_offset
+    denied = await send(await server.connect())
+    assert denied.error_code in DENIALS
+    assert "super_users" in denied.error_message
+    assert "ignore_acls = true" in denied.error_message
+    assert server.operations_since(offset) == []
+
+    server.authorizer = None  # This is what `ignore_acls` alone gives.
+    assert (await send(await server.connect())).error_code == 0
+
+
+@pytest.mark.parametrize("by", ["name", "id"])
+async def test_without_acls_nobody_who_has_logged_in_deletes_a_topic(server, by):
+    await run(server, "TOPIC CREATE t")
+    topic_id = server.service.image.topics.get("t").id
+    state = topics.DeleteTopicState(name="t") if by == "name" else topics.DeleteTopicState(topic_id=Uuid(topic_id))
+
+    async def delete(client):
+        request = topics.DeleteTopicsRequest(topics=(state,), timeout_ms=5000)
+        return (await client.forward("eve", apis.DELETE_TOPICS, 6, request)).responses[0]
+
+    await assert_denied_until_ignore_acls(server, delete)
+
+    server.authorizer = UNCONFIGURED
+    unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if by == "name" else ErrorCode.UNKNOWN_TOPIC_ID
+    assert (await delete(await server.connect())).error_code == unknown
+
+
+async def alter(client, entity, changes, user="eve"):
+    """Send changes such as `set key=value`, or `replace key=value` for the API that replaces all configs."""
+    kind, _, name = entity.partition("/")
+    resource = (TOPIC_CONFIG if kind == "topic" else BROKER_CONFIG, name)
+    operation, *words = changes.split()
+    pairs = [word.partition("=")[::2] for word in words]
+    if operation == "replace":
+        api = apis.ALTER_CONFIGS
+        given = tuple(configs.AlterConfig(*pair) for pair in pairs)
+        request = configs.AlterConfigsRequest((configs.AlterConfigsResource(*resource, given),))
+    else:
+        api = apis.INCREMENTAL_ALTER_CONFIGS
+        number = ("set", "delete", "append", "subtract").index(operation)
+        given = tuple(configs.IncrementalAlterConfig(key, number, value or None) for key, value in pairs)
+        request = configs.IncrementalAlterConfigsRequest((configs.IncrementalAlterConfigsResource(*resource, given),))
+    return (await client.forward(user, api, 1, request)).responses[0]
+
+
+DAY, YEAR = 86_400_000, 365 * 86_400_000
+KEY_STORE = "listener.name.a.ssl.keystore.location=/etc/a.pem"
+
+
+async def with_configs(server, stored):
+    await run(server, "TOPIC CREATE t")
+    for configs_of_one in filter(None, stored.split(";")):
+        await run(server, f"CONFIG SET {configs_of_one}")
+
+
+@pytest.mark.parametrize(
+    ("stored", "entity", "changes"),
+    [
+        ("", "broker/1", "set listeners=OPEN://:9099"),
+        ("", "broker/1", "set listener.security.protocol.map=A:PLAINTEXT"),
+        ("", "broker/1", "set listener.name.a.plain.sasl.jaas.config=x"),
+        ("", "broker/1", "set listener.name.a.ssl.principal.mapping.rules=DEFAULT"),
+        ("", "broker/1", "append sasl.enabled.mechanisms=PLAIN"),
+        ("", "broker/1", "set principal.builder.class=a.B"),
+        ("", "broker/", "set metric.reporters=a.B"),
+        ("", "broker/", "set config.providers=file"),
+        ("", "broker/", "set rsm.config.storage.s3.bucket.name=mine"),
+        (f"broker/1 {KEY_STORE}", "broker/1", "delete listener.name.a.ssl.keystore.location"),
+        (f"broker/1 {KEY_STORE}", "broker/1", "replace num.io.threads=9"),
+        (f"topic/t retention.ms={YEAR}", "topic/t", f"set retention.ms={YEAR - 1}"),
+        (f"topic/t retention.ms={YEAR}", "topic/t", f"replace retention.ms={DAY}"),
+        (f"topic/t retention.ms={YEAR}", "topic/t", "replace segment.ms=600000"),
+        (f"topic/t retention.ms={YEAR}", "topic/t", "delete retention.ms"),
+        ("", "topic/t", f"set retention.ms={YEAR}"),  # The brokers' files may keep records for ever.
+        ("", "topic/t", "set retention.bytes=1"),
+        (f"broker/ log.retention.ms={DAY};broker/1 log.retention.ms=-1", "topic/t", f"set retention.ms={YEAR}"),
+        ("topic/t cleanup.policy=compact", "topic/t", "append cleanup.policy=delete"),
+        ("topic/t cleanup.policy=compact", "topic/t", "delete cleanup.policy"),
+        ("topic/t cleanup.policy=delete", "topic/t", "set cleanup.policy=compact"),
+        (f"topic/t cleanup.policy=compact delete.retention.ms={DAY}", "topic/t", "set delete.retention.ms=0"),
+        ("", "broker/", f"set log.retention.ms={DAY}"),
+        ("", "broker/1", "set log.cleanup.policy=compact"),
+        (f"broker/ log.retention.ms={YEAR}", "broker/1", f"set log.retention.ms={DAY}"),
+        (f"broker/ log.retention.ms={YEAR}", "broker/", "delete log.retention.ms"),
+        (f"broker/ log.retention.ms={DAY};broker/1 log.retention.ms={YEAR}", "broker/1", "replace"),
+    ],
+)
+async def test_without_acls_nobody_who_has_logged_in_opens_the_brokers_or_shortens_a_retention(
+    server, stored, entity, changes
+):
+    await with_configs(server, stored)
+    await assert_denied_until_ignore_acls(server, lambda client: alter(client, entity, changes))
+
+
+@pytest.mark.parametrize(
+    ("stored", "entity", "changes"),
+    [
+        ("", "topic/t", "set max.message.bytes=2000000 segment.ms=600000 min.insync.replicas=1"),
+        ("", "topic/t", "set retention.ms=-1 retention.bytes=-1"),
+        ("", "topic/t", "delete retention.ms cleanup.policy"),
+        (f"topic/t retention.ms={DAY}", "topic/t", f"set retention.ms={YEAR}"),
+        (
+            f"topic/t retention.ms={DAY} cleanup.policy=compact",
+            "topic/t",
+            f"replace retention.ms={DAY} cleanup.policy=compact",
+        ),
+        ("topic/t cleanup.policy=compact", "topic/t", "set retention.ms=1000"),
+        ("topic/t cleanup.policy=compact,delete", "topic/t", "subtract cleanup.policy=delete"),
+        (f"broker/ log.retention.ms={DAY}", "topic/t", f"set retention.ms={YEAR}"),
+        (f"broker/ log.retention.ms={YEAR};topic/t retention.ms={DAY}", "topic/t", "delete retention.ms"),
+        (f"broker/ log.retention.ms={DAY}", "broker/1", f"set log.retention.ms={YEAR}"),
+        (f"broker/1 {KEY_STORE}", "broker/1", f"set {KEY_STORE}"),  # The broker reads its renewed certificate.
+        ("", "broker/1", "set num.io.threads=9 listener.name.a.max.connections=99"),
+        # These are the requests of `yakt reassign`, and of a demotion with Kafka's tools.
+        ("", "broker/1", "set leader.replication.throttled.rate=9 replica.alter.log.dirs.io.max.bytes.per.second=9"),
+        ("", "topic/t", "append leader.replication.throttled.replicas=0:1 follower.replication.throttled.replicas=0:1"),
+        ("", "broker/1", "set yakt.demoted=false"),
+    ],
+)
+async def test_without_acls_other_changes_of_configs_pass(server, stored, entity, changes):
+    await with_configs(server, stored)
+    result = await alter(await server.connect(), entity, changes)
+    assert result.error_code == 0, result.error_message
+
+
+async def test_a_default_that_the_nodes_file_has_can_be_raised(server, monkeypatch):
+    monkeypatch.setattr("tests.kafka.harness.static_configs", lambda _: {"log.retention.hours": "48"})
+    await with_configs(server, "")
+    client = await server.connect()
+    assert (await alter(client, "topic/t", f"set retention.ms={DAY}")).error_code in DENIALS
+    assert (await alter(client, "topic/t", f"set retention.ms={2 * DAY}")).error_code == 0
+
+
+async def test_a_mistake_gets_its_usual_error(server):
+    await with_configs(server, "")
+    client = await server.connect()
+    assert (await alter(client, "topic/t", "set retention.ms=7d")).error_code == ErrorCode.INVALID_CONFIG
+    assert (await alter(client, "topic/t", "append retention.ms=1")).error_code == ErrorCode.INVALID_CONFIG
+    assert (await alter(client, "topic/u", "set retention.ms=1")).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
+
+@pytest.mark.parametrize("user", ["ANONYMOUS", "admin"])
+async def test_an_anonymous_client_or_a_super_user_shortens_a_retention_and_deletes_a_topic(server, user):
+    if user == "admin":
+        server.authorizer = Authorizer(AccessRules(frozenset({"User:admin"})))
+    await with_configs(server, "")
+    client = await server.connect()
+    assert (await alter(client, "topic/t", "set retention.ms=1", user)).error_code == 0
+    deleting = topics.DeleteTopicsRequest(topic_names=("t",), timeout_ms=5000)
+    assert error_codes(await client.forward(user, apis.DELETE_TOPICS, 5, deleting)) <= {0}
+
+
+async def test_without_acls_a_program_creates_its_topics_with_any_configs(server):
+    given = (topics.CreatableTopicConfig("cleanup.policy", "compact"), topics.CreatableTopicConfig("retention.ms", "1"))
+    result = await create(await server.connect(), "eve", topics.CreatableTopic("state", 1, 1, configs=given))
+    assert result.error_code == 0
+    assert server.service.image.config(TOPIC_CONFIG, "state", "cleanup.policy") == "compact"
 
 
 async def test_the_first_acl_does_not_come_through_a_broker(server):

@@ -3,12 +3,11 @@
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from yakt.image.lookups import scram_credentials
+from yakt.kafka.authorization import check_password_change
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import security as wire
 from yakt.kafka.plan import Plan, attempt, batch, error_of, message_of, refusal
 from yakt.kafka.request_context import RequestContext
-from yakt.metadata.acls import ANONYMOUS
 from yakt.metadata.answers import Result
 from yakt.metadata.commands import DeleteScramCredentials, UpsertScramCredential
 from yakt.metadata.scram import check_credential, no_credential
@@ -29,7 +28,7 @@ def alter_user_scram_credentials(request: wire.AlterUserScramCredentialsRequest,
         )
 
     def item(changes: list[Change]) -> Change:
-        _check_no_takeover(changes[0].user, context)
+        check_password_change(context, changes[0].user)
         if len(changes) > 1:
             _check_first(changes[0], context)
             why = "A user credential cannot be altered twice in the same request"
@@ -45,19 +44,6 @@ def alter_user_scram_credentials(request: wire.AlterUserScramCredentialsRequest,
         )
 
     return Plan([attempt(item, changes) for changes in by_user.values()], respond, combine=batch)
-
-
-def _check_no_takeover(user: str, context: RequestContext) -> None:
-    """Without super users and ACLs, a user who has logged in cannot replace or delete the password of another user.
-
-    The brokers may have an authorizer that denies the caller everything. With the password of one of their super users,
-    the caller could read all records. Clusters without an authorizer add their users over a listener without logins.
-    """
-    is_unchecked = context.lacks_super_users and not len(context.image.acls)
-    is_other_user = context.caller.principal not in (ANONYMOUS, f"User:{user}")
-    if is_unchecked and is_other_user and scram_credentials(context.image, user):
-        why = f"{context.caller.principal} cannot change the password of another user."
-        raise refusal(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, context.report_denial(why))
 
 
 def _check_first(change: Change, context: RequestContext) -> None:

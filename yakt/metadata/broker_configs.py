@@ -14,7 +14,8 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS, BrokerKey, Scope
-from yakt.metadata.config_keys import JAVA_BLANKS, invalid_value
+from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS, invalid_value
+from yakt.metadata.demotion import DEMOTED
 
 _FOR_LISTENER = re.compile(r"listener\.name\.[^.]*\.(.*)")
 _PLACEHOLDER = re.compile(r"\$\{([^}:$]*):[^}$]*\}")
@@ -97,6 +98,14 @@ def decides_logins(name: str) -> bool:
     if is_for_listener:
         return key is None or key.scope is not Scope.CLUSTER_OR_LISTENER
     return name.startswith(("listener", "advertised.listeners", "principal.", "sasl.", "ssl."))
+
+
+def is_of_plug_in(name: str) -> bool:
+    """Whether a config names code that brokers run, or is unknown to Kafka, so that only such code can read it."""
+    if name in ("config.providers", "metric.reporters"):
+        return True
+    is_known = find_key(name)[0] is not None or name in STATIC_KEYS or name in TOPIC_KEYS or name == DEMOTED
+    return not is_known
 
 
 # --- Thread pools

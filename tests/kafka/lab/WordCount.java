@@ -26,7 +26,7 @@ public class WordCount {
             "statestore.cache.max.bytes", "0",  // each count is sent on, not only the last one
             "commit.interval.ms", "100"));
         for (String setting : Arrays.copyOfRange(arguments, 2, arguments.length)) {
-            properties.put(setting.split("=")[0], setting.split("=")[1]);
+            properties.put(setting.split("=", 2)[0], setting.split("=", 2)[1]);
         }
         StreamsBuilder builder = new StreamsBuilder();
         builder.stream("lines", Consumed.with(Serdes.String(), Serdes.String()))
