@@ -223,6 +223,20 @@ async def test_a_client_that_falls_behind_the_log_is_told_in_the_stream(
     assert text.index("id: 8\nevent: topic") < text.index("id: 99\nevent: lost")
 
 
+async def test_a_stream_at_a_node_that_is_cut_off_ends_without_moving_its_id(autojump_clock):
+    event = WatchEvent("topic", 8, {"name": "t"}, "t")
+    watcher = FakeWatcher(8, [event], RefusedError("NO_LEADER", "no leader confirms", retry=True))
+    last = (await read_texts(watcher, 10))[-1]
+    assert last.startswith("event: unavailable\ndata: ")
+    assert "\nid: " not in last
+
+
+async def test_only_the_last_event_of_a_record_has_its_offset_as_id(autojump_clock):
+    events = [WatchEvent("topic", 8, {"more": True}, ""), WatchEvent("partition", 8, {}, "")]
+    _, text = await read_texts(FakeWatcher(8, events), 2)
+    assert text.index("id: 7\nevent: topic") < text.index("id: 8\nevent: partition")
+
+
 async def test_a_browser_that_finds_the_node_busy_tries_again(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("yakt.http.event_stream.STREAMS_MAX", 0)
     service = cast(ControllerService, FakeService(FakeWatcher(0)))

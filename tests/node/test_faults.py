@@ -51,7 +51,7 @@ async def test_a_fault_in_answering_is_told_to_that_client_and_logged(
 
 async def test_a_fault_in_a_watch_ends_only_that_watch(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     watch = client.service.watch(0, None, None)
-    monkeypatch.setattr("yakt.node.watch.describe_change", fail)
+    monkeypatch.setattr("yakt.node.watch.describe_event", fail)
     with pytest.raises(RefusedError) as refused:
         await anext(watch)
     assert refused.value.code == "UNKNOWN_SERVER_ERROR"

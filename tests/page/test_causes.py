@@ -93,3 +93,18 @@ def test_the_note_on_the_past_covers_nothing_of_the_cluster(node: Node, show: An
     expect(page.locator("#past")).to_contain_text("You are viewing the past")
     note = page.locator("#past").bounding_box()
     assert note["y"] + note["height"] <= page.locator("#verdict").bounding_box()["y"]
+
+
+def test_a_deleted_topic_is_one_entry_of_the_feed(tmp_path, show):
+    with open_nodes(tmp_path, count=1) as nodes:
+        [node] = nodes.all
+        node.lines(
+            "BROKER REGISTER 11 host=b port=9092 session=3600000 alive=true",
+            "TOPIC CREATE gone partitions=3 replication=1 config.preallocate=true",
+        )
+        entries = show(node).locator("#feed .feed-list > li")
+        expect(entries.first).to_contain_text("topic gone was created")
+        node.lines("TOPIC DELETE gone", "QUOTA SET user=ann producer_byte_rate=1")
+        expect(entries.first).to_contain_text("user ann")
+        expect(entries.nth(1)).to_contain_text("topic gone was deleted")
+        expect(entries.nth(2)).to_contain_text("topic gone was created")

@@ -160,7 +160,7 @@ async def test_a_watch_that_ends_for_lack_of_memory_reports_that_reason(client, 
     client.service.image.recent_changes.start_offset = client.service.applied_end_offset
     with pytest.raises(RefusedError, match="too little memory") as refused:
         await anext(client.service.watch(offset - 1, None, None))
-    assert refused.value.code == "LOST"
+    assert (refused.value.code, refused.value.retry) == ("OVERLOADED", True), "the log still has the changes"
 
 
 @pytest.mark.parametrize(("cache_mib", "has_room"), [(0, False), (500, True)])

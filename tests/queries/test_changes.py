@@ -56,29 +56,36 @@ def test_deletions(cluster: Cluster) -> None:
     start = cluster.image.end_offset
     cluster.do(c.DeleteConfigs(TOPIC, ("retention.ms",)))
     assert lines(fetch(cluster.image, FetchChanges(start))) == [("config", "-topic/t retention.ms")]
-    offset = cluster.do(c.DeleteTopic("t"))["offset"]
-    # partitions and configs go with it unsaid
-    assert lines(fetch(cluster.image, FetchChanges(start))) == [("topic", "-t")]
-    assert fetch(cluster.image, FetchChanges(start)).rows[0].pairs == {
-        "offset": offset,
+    deleted = cluster.do(c.DeleteTopic("t"))
+    expected = [
+        ("config", "-topic/t retention.ms"),
+        ("topic", "-t"),
+        ("partition", "-t:0"),
+        ("partition", "-t:1"),
+        ("config", "-topic/t segment.ms"),
+    ]
+    assert lines(fetch(cluster.image, FetchChanges(start))) == expected
+    assert fetch(cluster.image, FetchChanges(start)).rows[1].pairs == {
+        "offset": deleted["offset"],
         "name": "t",
+        "id": deleted["id"],
         "deleted": True,
     }
     cluster.do(c.UnregisterBroker(1))
-    assert lines(fetch(cluster.image, FetchChanges(start))) == [("topic", "-t"), ("broker", "-1")]
+    assert lines(fetch(cluster.image, FetchChanges(start))) == [*expected, ("broker", "-1")]
 
 
 def test_a_topic_made_again_is_another_one(cluster: Cluster) -> None:
-    cluster.do(c.CreateTopic("t"))
+    """A client may have seen the topic in between in a list, so each deletion is reported, with its own id."""
+    ids = [cluster.do(c.CreateTopic("t"))["id"]]
     start = cluster.image.end_offset
     for _ in range(2):
         cluster.do(c.DeleteTopic("t"))
-        cluster.do(c.CreateTopic("t"))
-    # Who knew the first must drop its partitions and configs; of those in between nobody need hear.
-    assert lines(fetch(cluster.image, FetchChanges(start))) == [("topic", "-t"), ("topic", "t"), ("partition", "t:0")]
-    assert lines(fetch(cluster.image, FetchChanges(start - 2))) == [("topic", "t"), ("partition", "t:0")]
-    cluster.do(c.DeleteTopic("t"))
-    assert lines(fetch(cluster.image, FetchChanges(start)))[-1] == ("topic", "-t")
+        ids.append(cluster.do(c.CreateTopic("t"))["id"])
+    answer = fetch(cluster.image, FetchChanges(start, full=True))
+    assert lines(answer) == [*[("topic", "-t"), ("partition", "-t:0")] * 2, ("topic", "t"), ("partition", "t:0")]
+    assert [row.pairs["id"] for row in answer.rows[::2]] == ids
+    assert [row.pairs["topic_id"] for row in answer.rows[1::2]] == ids
 
 
 def test_a_broker_that_came_back_is_not_deleted(cluster: Cluster) -> None:
@@ -186,10 +193,6 @@ def follow(image: MetadataImage, since: int | None, limit: int, known: dict[tupl
     answer = fetch(image, FetchChanges(since, limit=limit))
     for row in answer.rows:
         key = (row.kind, key_of(row.kind, row.pairs))
-        if row.kind == "topic" and row.pairs.get("deleted"):  # partitions and configs go with it
-            name = str(row.pairs["name"])
-            for one in [one for one in known if one[1].startswith((f"{name}:", f"topic/{name} "))]:
-                del known[one]
         if row.pairs.get("deleted"):
             known.pop(key, None)
         else:

@@ -8,26 +8,32 @@ from hypothesis import given
 
 from tests.controller.cluster import Cluster
 from tests.queries.rows import key_of, lines
+from yakt.image.reported import reported
 from yakt.metadata import commands as c
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.entities import Entity
 from yakt.metadata.queries import FetchChanges
-from yakt.queries.changes import fetch
+from yakt.queries.changes import fetch, fetched_row
 from yakt.queries.difference import LastChange, NetChanges
 
 State = dict[tuple[str, str], Pairs]
 TOPIC = Entity("topic", "t")
 
 
-def net(cluster: Cluster, since: int, end: int | None = None) -> NetChanges:
-    made = NetChanges(since)
-    changes = cluster.image.recent_changes.since(since)
-    made.add(change for change in changes if end is None or change.offset < end)
+def net(cluster, since, end=None, *, by_topic_id=False):
+    made = NetChanges(by_topic_id=by_topic_id)
+    for change in reported(cluster.image.recent_changes.since(since)):
+        if end is None or change.offset < end:
+            made.add(change)
     return made
 
 
+def fetched(cluster, since, *, view=False):
+    return rows_of(net(cluster, since, by_topic_id=True).changed(view=view), since)
+
+
 def rows_of(placed: Iterable[LastChange], since: int = 0) -> list[Row]:
-    return [one.as_row() for one in sorted(placed, key=lambda one: one[:2]) if one[0] >= since]
+    return [fetched_row(one.offset, one.change) for one in sorted(placed, key=lambda one: one[:2]) if one[0] >= since]
 
 
 def whole(cluster: Cluster) -> State:
@@ -80,9 +86,6 @@ def test_a_difference_leads_from_one_state_to_the_other(steps: list[tuple[str, i
         if row.pairs.get("deleted"):
             assert key in before
             del reached[key]
-            if row.kind == "topic":  # its partitions and configs go with it
-                for one in [one for one in reached if one[1].startswith((f"{key[1]}:", f"topic/{key[1]} "))]:
-                    del reached[one]
         else:
             reached[key] = bare(row.pairs)
     assert reached == after
@@ -91,10 +94,8 @@ def test_a_difference_leads_from_one_state_to_the_other(steps: list[tuple[str, i
 
     # FETCH of the same range says what the image's own journal says.
     if end == offsets[-1]:
-        assert rows_of(net(cluster, start).changed(view=False), start) == list(
-            fetch(cluster.image, FetchChanges(start, 10_000)).rows
-        )
-        assert rows_of(net(cluster, start).changed(view=True), start) == list(
+        assert fetched(cluster, start) == list(fetch(cluster.image, FetchChanges(start, 10_000)).rows)
+        assert fetched(cluster, start, view=True) == list(
             fetch(cluster.image, FetchChanges(start, 10_000, view=True)).rows
         )
 
@@ -121,7 +122,11 @@ def test_a_topic_made_again_is_told_once_and_what_it_has_no_more_is_deleted() ->
     cluster.do(c.SetConfigs(TOPIC, (("retention.ms", "1"),)))
     start = cluster.image.end_offset
     cluster.do(c.DeleteTopic("t"))
-    assert told(cluster, start) == [("topic", "-t")]
+    assert told(cluster, start) == [
+        ("topic", "-t"),
+        *[("partition", f"-t:{number}") for number in range(3)],
+        ("config", "-topic/t retention.ms"),
+    ]
     cluster.topic("t", (1,))
     assert told(cluster, start) == [
         ("partition", "-t:1"),
@@ -139,4 +144,15 @@ def test_changes_from_the_log_can_include_the_deletion_of_an_older_topic() -> No
     cluster.topic("t", (1,))
     start = cluster.image.end_offset
     cluster.do(c.DeleteTopic("t"))
-    assert [row.kind for row in rows_of(net(cluster, start).changed(view=False), start)] == ["topic"]
+    assert [row.kind for row in fetched(cluster, start)] == ["topic", "partition"]
+
+
+def test_a_topic_that_was_deleted_twice_has_the_id_of_the_earlier_state():
+    cluster = Cluster()
+    cluster.broker(1)
+    known = cluster.do(c.CreateTopic("t"))["id"]
+    start = cluster.image.end_offset
+    for command in (c.DeleteTopic("t"), c.CreateTopic("t"), c.DeleteTopic("t")):
+        cluster.do(command)
+    topic, partition = rows_of(net(cluster, start).differing())
+    assert topic.pairs["id"] == partition.pairs["topic_id"] == known

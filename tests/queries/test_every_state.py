@@ -16,11 +16,13 @@ from tests.queries.images import (
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.image.image import MetadataImage
+from yakt.image.reported import reported
 from yakt.metadata import queries as q
 from yakt.metadata.acls import AclFilter
 from yakt.metadata.entities import Entity
 from yakt.queries import explain
 from yakt.queries.answer import answer
+from yakt.queries.changes import fetched_row
 from yakt.queries.difference import NetChanges
 from yakt.queries.explain import ExplainContext
 from yakt.queries.in_words import in_words
@@ -68,10 +70,10 @@ def test_every_query_answers_in_every_state_that_replay_accepts(image: MetadataI
         for topic in NAMES:
             with contextlib.suppress(RefusedError):
                 explain.partition(image, CONTEXT, topic, number)
-    changes = list(image.recent_changes.since(0))
-    for change in changes:
+    by_name, by_id = NetChanges(by_topic_id=False), NetChanges(by_topic_id=True)
+    for change in reported(image.recent_changes.since(0)):
         in_words(change)
-    net = NetChanges(0)
-    net.add(changes)
-    for last in (*net.differing(), *net.changed(view=False)):
-        last.as_row()
+        by_name.add(change)
+        by_id.add(change)
+    for last in (*by_name.differing(), *by_id.changed(view=False)):
+        fetched_row(last.offset, last.change, full=True)

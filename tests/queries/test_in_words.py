@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from tests.controller.cluster import Cluster
-from yakt.image.describe import describe_change
+from yakt.image.describe import describe_event
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.entities import Entity
@@ -106,7 +106,7 @@ def test_a_replica_that_was_moved_away_is_not_described_as_lagging(cluster: Clus
 def test_rows_of_events(cluster: Cluster) -> None:
     cluster.do(c.FenceBroker(3))
     partition, broker = cluster.told
-    assert describe_change(partition).pairs == {
+    assert describe_event(partition) == {
         "topic": "orders",
         "partition": 0,
         "leader": 1,
@@ -121,10 +121,10 @@ def test_rows_of_events(cluster: Cluster) -> None:
     cluster.told.clear()
     cluster.do(c.SetConfigs(TOPIC, (("retention.ms", "5"),)))
     cluster.do(c.DeleteConfigs(TOPIC, ("retention.ms",)))
-    cluster.do(c.DeleteTopic("orders"))
-    assert [describe_change(change).pairs for change in cluster.told] == [
+    topic_id = cluster.do(c.DeleteTopic("orders"))["id"]
+    assert [describe_event(change) for change in cluster.told] == [
         {"entity": "topic/orders", "key": "retention.ms", "value": "5"},
         {"entity": "topic/orders", "key": "retention.ms", "deleted": True},
-        {"name": "orders", "deleted": True},
+        {"name": "orders", "id": topic_id, "deleted": True},
     ]
     assert [change.name for change in cluster.told] == ["topic/orders", "topic/orders", "orders"]

@@ -202,9 +202,15 @@ class EventStream(Response):
             elif not batch:
                 await _send_text(send, self._format_position())
             if batch and isinstance(batch[-1], RefusedError):
-                await _send_text(send, _format_lost(batch[-1], self._streams.service.applied_end_offset))
+                await _send_text(send, self._format_end(batch[-1]))
                 scope.cancel()
                 return
+
+    def _format_end(self, refusal: RefusedError) -> str:
+        """The last event. Only `lost` moves the id, so a client that reconnects after `unavailable` misses nothing."""
+        if refusal.retry:
+            return _format_problem("unavailable", refusal)
+        return _format_lost(refusal, self._streams.service.applied_end_offset)
 
     def _format_position(self) -> str:
         """An id without data. A client that reconnects resumes there, however long ago the last event was."""
@@ -236,10 +242,12 @@ async def _cancel_after(event: trio.Event, scope: trio.CancelScope) -> None:
 def format_event(event: WatchEvent, time_ms: int) -> str:
     """One event. Its data is a JSON object with the change as the line protocol shows it, also in words (`say`).
 
-    `time_ms` is when the change was made, in ms since 1970.
+    `time_ms` is when the change was made, in ms since 1970. The id is the last offset whose events are complete,
+    so a client that resumes among the events of one record gets all of them again.
     """
     pairs = {"_": event.kind, "offset": event.offset, "time": time_ms, **event.pairs, "say": event.say}
-    return f"id: {event.offset}\nevent: {event.kind}\ndata: {format_json(pairs)}\n\n"
+    event_id = event.offset - 1 if "more" in event.pairs else event.offset
+    return f"id: {event_id}\nevent: {event.kind}\ndata: {format_json(pairs)}\n\n"
 
 
 def _format_lost(refusal: RefusedError, end_offset: int) -> str:

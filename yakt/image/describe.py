@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from yakt.ids import format_uuid
+from yakt.ids import Uuid, format_uuid
 from yakt.image.tables import Change
 from yakt.metadata import acls
-from yakt.metadata.answers import Pairs, Row
+from yakt.metadata.answers import Pairs
 from yakt.metadata.features import OFF, SUPPORTED
 from yakt.metadata.records import (
     AccessControlEntryRecord,
@@ -94,6 +94,10 @@ def partition(row: PartitionRow) -> Pairs:
     return pairs
 
 
+def deleted_partition(topic_name: str, topic_id: Uuid, number: int) -> Pairs:
+    return {"topic": topic_name, "partition": number, "topic_id": format_uuid(topic_id), "deleted": True}
+
+
 def config(key: ConfigKey, value: ConfigValue) -> Pairs:
     return {"entity": entity_name(key), "key": value.key, "value": shown_value(key[0], value.key, value.value)}
 
@@ -170,13 +174,21 @@ def token(record: DelegationTokenRecord) -> Pairs:
     }
 
 
-def describe_change(change: Change) -> Row:
-    """The data line for the entity as it is after this change, without its offset."""
-    return Row(change.kind, describe(change))
+def describe_event(change: Change) -> Pairs:
+    """As `describe`, for the feeds that follow the log record by record.
+
+    The record of a new topic precedes those of its partitions, so their number and replication factor are left out.
+    """
+    if change.kind == "topic" and change.row is not None:
+        return {"name": change.row.name, "id": format_uuid(change.row.id)}
+    return describe(change)
 
 
 def describe(change: Change) -> Pairs:
-    """The entity as it is after this change, or its key with `deleted=true`; without its offset."""
+    """The entity as it is after this change, or its key with `deleted=true`; without its offset.
+
+    A deleted topic or partition has the topic's id, because another topic may have the same name by now.
+    """
     key, row = change.key, change.row
     match change.kind:
         case "config":
@@ -187,11 +199,11 @@ def describe(change: Change) -> Pairs:
         case "broker":
             return {"id": key, "deleted": True} if row is None else broker(row)
         case "topic":
-            return {"name": key, "deleted": True} if row is None else topic(row)
+            return {"name": key, "id": format_uuid(change.old.id), "deleted": True} if row is None else topic(row)
         case "partition":
             if row is None or row.is_deleted:
                 known = change.old if row is None else row
-                return {"topic": known.topic, "partition": known.partition, "deleted": True}
+                return deleted_partition(known.topic, known.topic_id, known.partition)
             return partition(row)
         case "feature":
             return {"name": key, "deleted": True} if row is None else feature(row)

@@ -59,6 +59,12 @@ class RecentChanges:
         self._weight = 0
         self.start_offset = offset
 
+    def may_have_any(self, since: int) -> bool:
+        """False if it is known that nothing has changed at or after offset `since`."""
+        if since < self.start_offset:
+            return True
+        return bool(self.changes) and self.changes[-1].offset >= since
+
     def position(self, since: int) -> int:
         """The index in `changes` of the first change at or after offset `since`."""
         return bisect_left(self.changes, since, key=lambda change: change.offset)

@@ -274,6 +274,7 @@ _SUBJECT = Argument(
     text="topic/NAME, broker/ID, a partition (orders:0), user/NAME, another entity, or cluster",
     fields=("subject",),
 )
+_TOPIC_IDS = Option(key="full", type=Boolean(), text="true: include the topic_id= of each partition")
 _SAY = Option(key="say", type=Boolean(), text="true: add a sentence to each row that describes the change")
 _CHANGES = (
     CommandSpec(
@@ -313,6 +314,7 @@ _CHANGES = (
             _SINCE,
             LIMIT,
             _WAIT,
+            _TOPIC_IDS,
             Option(key="broker", type=ID, text="also count the request as a heartbeat from this broker"),
             Option(
                 key="epoch",
@@ -338,6 +340,7 @@ _CHANGES = (
             _SINCE,
             LIMIT,
             _WAIT,
+            _TOPIC_IDS,
         ),
         rows=("broker", "topic", "partition"),
         reply=("next", "high_watermark"),
@@ -439,8 +442,9 @@ _CHANGES = (
         reply=("watching", "since"),
         notes=(
             "A connection can have at most 8 watches.",
-            "A watch ends with `* lost since=` if the log no longer has its next change, or if its user's "
-            "password changes.",
+            "An event has more=true if further events with its offset follow, as after the deletion of a topic.",
+            "A watch ends with `* lost since=` if the log no longer has its next change, if the node is cut off from "
+            "the quorum, or if its user's password changes.",
         ),
         examples=(Example(line="@w WATCH say=true", text="the optional tag @w starts each event: @w * partition …"),),
     ),

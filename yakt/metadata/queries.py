@@ -156,6 +156,7 @@ class FetchChanges(msgspec.Struct, frozen=True, gc=False):
 
     `since` is the moment from which on changes are shown; None asks for the whole state. The node handles `wait_ms`,
     how long to wait for a change, and `broker` with its `epoch`, for which the query counts as a heartbeat.
+    `full` adds its topic's id to each partition: a later lookup by name could find another topic, or none.
     """
 
     since: Moment | None
@@ -164,6 +165,7 @@ class FetchChanges(msgspec.Struct, frozen=True, gc=False):
     broker: int | None = None
     epoch: int | None = None
     view: bool = False
+    full: bool = False
 
 
 class FindUuids(msgspec.Struct, frozen=True, gc=False):

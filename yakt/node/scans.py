@@ -30,8 +30,8 @@ from yakt.queries.scans import start_scan
 class _Queue:
     lock: trio.Lock = attrs.Factory(trio.Lock)
     length: int = 0
-    states: dict[tuple[bool, str | None], tuple[int, Answer]] = attrs.Factory(dict)
-    """By `view` and reason, the last unfiltered whole state and its end offset, for the requests that still wait."""
+    states: dict[tuple[bool, bool, str | None], tuple[int, Answer]] = attrs.Factory(dict)
+    """By `view`, `full` and reason, the last unfiltered whole state and its end offset, for the requests that wait."""
 
 
 class Scans:
@@ -76,11 +76,11 @@ class Scans:
         needed_offset = image.end_offset
         async with self._turn(FetchChanges, work, timeout) as queue:
             states = queue.states if viewer is UNRESTRICTED else {}
-            end_offset, found = states.get((query.view, reason), (-1, None))
+            end_offset, found = states.get((query.view, query.full, reason), (-1, None))
             if found is None or end_offset < needed_offset:
                 with self._view.present.image.pin(for_scan=True) as pinned:
                     found = await _run(changes.whole_state(pinned, query, viewer, reason), work, timeout)
-                states[query.view, reason] = pinned.end_offset, found
+                states[query.view, query.full, reason] = pinned.end_offset, found
             return Answer(dict(found.pairs), found.rows)
 
     async def state_at(

@@ -10,9 +10,10 @@ from msgspec.structs import replace
 
 from yakt import budget
 from yakt.image.access import UNRESTRICTED, Viewer
-from yakt.image.describe import describe
+from yakt.image.describe import describe, describe_event
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import config_resource, find_broker, find_partition, find_topic
+from yakt.image.reported import reported
 from yakt.image.tables import Change
 from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Pairs, Result, Row
@@ -37,6 +38,7 @@ from yakt.past.missing_past import no_change_found
 from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.selected import Step
 from yakt.past.topic_ids import by_name
+from yakt.queries.changes import fetched_row
 from yakt.queries.difference import LastChange, NetChanges
 from yakt.queries.history_filter import HistoryFilter
 from yakt.queries.in_words import in_words
@@ -199,7 +201,7 @@ def _is_seen(change: Change, viewer: Viewer) -> bool:
 
 def _row(step: Step, change: Change, *, say: bool) -> Row:
     """A change as WATCH shows it, with its time, and who sent the command and why, as far as that is known."""
-    pairs: Pairs = {"offset": change.offset, "time": step.time_ms, **describe(change)}
+    pairs: Pairs = {"offset": change.offset, "time": step.time_ms, **describe_event(change)}
     for key, value in who(step.origin(change.offset)).items():
         pairs[f"by_{key}" if key in pairs else key] = value  # an ACL has a principal of its own
     if say:
@@ -240,7 +242,7 @@ async def compare(history: History, command: Compare, viewer: Viewer) -> Answer:
     after = _offset(command.after)
     history.check(end, "to")
     history.check(start, "from")
-    net = await _net(history, start, end)
+    net = await _net(history, start, end, by_topic_id=False)
     if net is None:
         raise errors.bad_argument(
             "from", f"more than {NET_MAX} entities changed in between; compare offsets that are closer together"
@@ -263,32 +265,40 @@ async def fetch(
     history.check(end_offset, "at")
     since, net = None if query.since is None else history.locate(query.since), None
     if since is not None and history.start_offset <= since <= end_offset:
-        net = await _net(history, since, end_offset)
+        net = await _net(history, since, end_offset, by_topic_id=True)
     if since is None or net is None:
         reason = None if since is None else "ahead" if since > end_offset else "compacted"
         return await whole_state(query, viewer, reason)
-    shown, following = await _page(net.changed(view=query.view), since - 1, query.limit, viewer)
+    changed = net.changed(view=query.view)
+    shown, following = await _page(changed, since - 1, query.limit, viewer, full=query.full)
     return Answer({"next": end_offset if following is None else following, "high_watermark": end_offset}, shown)
 
 
-async def _net(history: History, since: int, end_offset: int) -> NetChanges | None:
+async def _net(history: History, since: int, end_offset: int, *, by_topic_id: bool) -> NetChanges | None:
     """The net changes of `[since, end_offset)`; None if there are too many. The newest ones are in the image."""
-    net, recent = NetChanges(since), history.present.recent_changes
+    net = NetChanges(by_topic_id=by_topic_id)
+
+    async def add(changes: Sequence[Change]) -> None:
+        for count, change in enumerate(reported(changes), 1):
+            net.add(change)
+            if count % PIECE_RECORDS == 0:
+                await budget.wait(budget.BULK)
+
+    recent = history.present.recent_changes
     if since >= recent.start_offset:
-        changes = recent.since(since)
-        for start in range(0, len(changes), PIECE_RECORDS):
-            net.add(change for change in changes[start : start + PIECE_RECORDS] if change.offset < end_offset)
-            await budget.wait(budget.BULK)
+        await add(recent.changes[recent.position(since) : recent.position(end_offset)])
         return net if len(net) <= NET_MAX else None
     async with aclosing(history.steps(since, end_offset)) as steps:
         async for step in steps:
-            net.add(step.changes)
+            await add(step.changes)
             if len(net) > NET_MAX:
                 return None
     return net
 
 
-async def _page(found: Iterable[LastChange], after: int, limit: int, viewer: Viewer) -> tuple[list[Row], int | None]:
+async def _page(
+    found: Iterable[LastChange], after: int, limit: int, viewer: Viewer, *, full: bool = False
+) -> tuple[list[Row], int | None]:
     """The first rows after offset `after`, about `limit` of them, and the offset at which the next page starts, if
     there is one. There may be very many, so only the smallest offsets are kept while the rest is looked through.
     """
@@ -306,7 +316,7 @@ async def _page(found: Iterable[LastChange], after: int, limit: int, viewer: Vie
         following = first.pop()[0]
     rows: list[Row] = []
     for placed in first:
-        rows.append(placed.as_row())
+        rows.append(fetched_row(placed.offset, placed.change, full=full))
         if len(rows) % PIECE_RECORDS == 0:
             await budget.wait(budget.BULK)
     return rows, None if following is None else int(str(rows[-1].pairs["offset"])) + 1

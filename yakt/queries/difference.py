@@ -1,18 +1,16 @@
 """The net effect of a range of the log: how each thing was before and is after, from the changes alone."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
-from yakt.image.describe import describe
 from yakt.image.tables import Change
-from yakt.metadata.answers import Row
-from yakt.metadata.rows import TOPIC_CONFIG, ConfigValue, PartitionRow, TopicRow
+from yakt.metadata.rows import ConfigValue, PartitionRow, TopicRow
 from yakt.queries.changes import VIEW_KINDS
 
 Name: TypeAlias = tuple[str, Any, str | None]
-"""Kind, key, and part of a thing. A partition is named by its topic's name, which an earlier topic may have had."""
+"""Kind, key, and part of a thing."""
 
 _OFFSETS = ("offset", "registered_offset", "created_offset")
 
@@ -24,101 +22,69 @@ class LastChange(NamedTuple):
     place: int
     change: Change
 
-    def as_row(self) -> Row:
-        """The thing as FETCH shows it, or its key with `deleted=true`."""
-        return Row(self.change.kind, {"offset": self.offset, **describe(self.change)})
-
 
 class NetChanges:
-    """Collects the changes of a range in order, and keeps the first and the last state of each entity."""
+    """Collects the changes of a range in order, and keeps the first and the last state of each entity.
 
-    def __init__(self, since: int) -> None:
-        self._since = since
+    With `by_topic_id`, a topic that was deleted and created again is two entities, and so are its partitions. Otherwise
+    the name of a topic identifies it.
+    """
+
+    def __init__(self, *, by_topic_id: bool) -> None:
+        self._by_topic_id = by_topic_id
         self._before: dict[Name, Any] = {}
         self._last: dict[Name, Change] = {}
         self._place: dict[Name, int] = {}
         """The number of the change that gave a thing its offset, to keep the order of changes with the same offset."""
         self._count = 0
-        self._deleted_topics: dict[str, Change] = {}
-        """By name, the last deletion of a topic that existed before the range."""
 
     def __len__(self) -> int:
         return len(self._last)
 
-    def add(self, changes: Iterable[Change]) -> None:
-        """Add further changes, in commit order."""
-        for whole in changes:
-            for change in _split(whole):
-                name = _name(change)
-                if name not in self._before:
-                    self._before[name] = _value(change.old, change.part)
-                self._last[name] = change
-                self._count += 1
-                if _offset_of(change) == change.offset:
-                    self._place[name] = self._count
-                if change.kind == "topic" and change.row is None and change.old.created_offset < self._since:
-                    self._deleted_topics[change.key] = change
+    def add(self, change: Change) -> None:
+        """Add the next change, as `yakt.image.reported` yields it."""
+        name = self._name(change)
+        if name not in self._before:
+            self._before[name] = _value(change.old, change.part)
+        self._last[name] = change
+        self._count += 1
+        if _offset_of(change) == change.offset:
+            self._place[name] = self._count
 
     def changed(self, *, view: bool) -> Iterator[LastChange]:
         """Everything that changed, as FETCH or VIEW shows it to a client that knows the state before; in no order."""
         for name, change in self._last.items():
-            if change.removed and (change.implied or self._went_with_topic(change)):
-                continue
             if not view or change.kind in VIEW_KINDS:
-                yield self._last_change(name)
-        # A topic that was deleted and created again is another one: a client that knew the old topic must learn that it
-        # was deleted, and when.
-        for topic, deletion in self._deleted_topics.items():
-            if not self._last["topic", topic, None].removed:
-                yield LastChange(deletion.offset, 0, deletion)
+                yield self._placed(name, change)
 
     def differing(self) -> Iterator[LastChange]:
         """Everything that differs between the two states, as it is in the later one; in no order."""
         for name, change in self._last.items():
-            if self._differs(name, change):
-                yield self._last_change(name)
+            before = _existing(self._before[name])
+            after = None if change.removed else _existing(_value(change.row, change.part))
+            if _without_offsets(before) == _without_offsets(after):
+                continue
+            if after is None and change.kind in ("topic", "partition"):
+                # Several topics of this name may have been deleted. The client knows the id of the first.
+                yield self._placed(name, msgspec.structs.replace(change, row=None, old=before))
+            else:
+                yield self._placed(name, change)
 
-    def _last_change(self, name: Name) -> LastChange:
-        change = self._last[name]
+    def _placed(self, name: Name, change: Change) -> LastChange:
         return LastChange(_offset_of(change), self._place.get(name, 0), change)
 
-    def _differs(self, name: Name, change: Change) -> bool:
-        before, after = self._before[name], None if change.removed else _value(change.row, change.part)
-        before, after = _existing(before), _existing(after)
-        if after is None and self._went_with_topic(change):
-            return False
-        return bool(_without_offsets(before) != _without_offsets(after))
-
-    def _went_with_topic(self, change: Change) -> bool:
-        """Whether this is a partition or config of a topic that no longer exists."""
-        match change.kind:
-            case "partition":
-                topic = _name(change)[1][0]
-            case "config" if change.key[0] == TOPIC_CONFIG:
-                topic = change.key[1]
-            case _:
-                return False
-        last = self._last.get(("topic", topic, None))
-        return last is not None and last.removed
+    def _name(self, change: Change) -> Name:
+        row = change.old if change.row is None else change.row
+        if self._by_topic_id and isinstance(row, TopicRow):
+            return change.kind, row.id, None
+        if not self._by_topic_id and isinstance(row, PartitionRow):
+            return change.kind, (row.topic, row.partition), None
+        return change.kind, change.key, change.part
 
 
 def _offset_of(change: Change) -> int:
     """The offset to show. A topic's own does not move with the partitions that are created with it."""
     return change.row.offset if isinstance(change.row, TopicRow) else change.offset
-
-
-def _name(change: Change) -> Name:
-    row = change.old if change.row is None else change.row
-    return change.kind, (row.topic, row.partition) if isinstance(row, PartitionRow) else change.key, change.part
-
-
-def _split(change: Change) -> Iterator[Change]:
-    """Changes of one thing each: the removal of a topic removes all its configs with one change."""
-    if change.kind == "config" and change.part is None:
-        for value in change.old or ():
-            yield msgspec.structs.replace(change, part=value.key)
-    else:
-        yield change
 
 
 def _value(row: Any, part: str | None) -> Any:

@@ -39,8 +39,9 @@ def in_words(change: Change) -> str:
         case "config":
             value = config_value(change)
             entity = "all brokers" if key == (BROKER_CONFIG, "") else entity_name(key)
-            if change.part is None:
-                return f"all configs of {entity} have their default values again"
+            assert change.part is not None, "see `yakt.image.reported`"
+            if change.implied:
+                return f"{change.part} of {entity} was deleted with the topic"
             if value is None:
                 return f"{change.part} of {entity} has its default value again"
             return f"{change.part} of {entity} is now {shown_value(key[0], change.part, value.value)}"

@@ -65,6 +65,7 @@ function reopen(closed) {
 }
 
 function hear(row) {
+  if (row.deleted && row.offset === newest) return; // a partition or config of a deleted topic: the topic's entry says it all
   newest = Math.max(newest, row.offset);
   add(eventOf(row));
 }

@@ -39,17 +39,19 @@ async def fetch(request: ApiRequest, fields: Fields, *, view: bool, heartbeat: b
     position, given_ms = await _read_position(request, fields)
     if broker_id is not None and position is None:
         # check the parameters first, so that an invalid one is not noticed too late
-        request.prepare(FetchChanges(0, limit=CHANGES_MAX, view=view))
+        request.prepare(FetchChanges(0, limit=CHANGES_MAX, view=view, full=True))
         await request.run_related(HeartbeatBroker(broker_id))
         broker_id = None
     since = position or 0
-    answer = await request.run(FetchChanges(since, limit=CHANGES_MAX, broker=broker_id, view=view))
+    query = FetchChanges(since, limit=CHANGES_MAX, broker=broker_id, view=view, full=True)
+    answer = await request.run(query)
     # A broker sends its next heartbeat only after this reply, which therefore does not wait for lists.
     state_work = budget.CATCHING_UP if heartbeat else budget.BULK
     if answer.pairs.get("snapshot"):
         return await _state_reply(request, answer, answer.pairs.get("reason"), state_work)
     if answer.rows and await _is_too_old(request, since, given_ms):
-        return await _state_reply(request, await request.run_related(FetchChanges(None, view=view)), "old", state_work)
+        state = await request.run_related(FetchChanges(None, view=view, full=True))
+        return await _state_reply(request, state, "old", state_work)
     return await _changes_reply(request, answer, budget.FETCHES if heartbeat else budget.BULK)
 
 

@@ -104,10 +104,10 @@ def key_of(kind: str, pairs: Mapping[str, Any], uuids: UuidLookup) -> dict[str, 
         case "broker":
             return {"brokerId": pairs["id"], "internalUUID": uuids.broker_uuid(pairs["id"])}
         case "topic":
-            return {"name": pairs["name"]}
+            return {"topicUUID": pairs["id"], "name": pairs["name"]}
         case "partition":
             return {
-                "topicUUID": uuids.topic_uuid(pairs["topic"]),
+                "topicUUID": pairs["topic_id"],
                 "topicName": pairs["topic"],
                 "partitionId": pairs["partition"],
             }
