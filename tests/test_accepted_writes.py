@@ -3,9 +3,7 @@
 The node runs in memory, behind its three adapters. `YAKT_TEST_SEEDS=5-50` tries other seeds.
 """
 
-import json
 import os
-import struct
 from collections import Counter
 from operator import itemgetter
 
@@ -13,117 +11,31 @@ import pytest
 import trio
 
 from tests.controller.cluster import rows_of
-from tests.kafka.harness import error_codes, make_server
 from tests.node.cluster import Cluster
 from tests.support.extremes import SETUP
+from tests.support.ports import Ports, declared_writes
 from tests.support.unusual_writes import UnusualWrites, quoted
-from yakt.errors import CodecError, RefusedError
-from yakt.http.application import Application
+from yakt.errors import RefusedError
 from yakt.http.rest.aliases import ALIASES
 from yakt.http.rest.routes import ROUTES
 from yakt.ids import format_uuid
-from yakt.kafka import apis, codec
-from yakt.kafka.token_index import TokenIndex
+from yakt.kafka import apis
 from yakt.lab.dev.configs import dev_configs
-from yakt.line import grammar, replies
 from yakt.line.declarations import COMMANDS
 from yakt.logfiles.state import load_image
 from yakt.logger import logger
 from yakt.metadata.rows import entity_name
-from yakt.node.figures import NodeFigures
-from yakt.node.interface import Traffic
 from yakt.ops.backup.backup_file import read_backup
 from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.restore import restore
 
 FIRST, LAST = map(int, os.environ.get("YAKT_TEST_SEEDS", "1-2").split("-"))
-LINE_WRITES = [spec for spec in COMMANDS if spec.kind == "write" and spec.words[0] != "QUORUM"]
-LINE_WRITES += map(COMMANDS.get, ["CONFIG SET"] * 12 + ["BROKER REGISTER", "TOPIC CREATE", "QUOTA SET"] * 2)
-HTTP_WRITES = [route for route in (*ROUTES, *ALIASES) if COMMANDS.get(route.command).kind == "write"]
-KAFKA_WRITES = [
-    apis.APIS[key]
-    for key in (19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 49, 51, 56, 57, 62, 63, 64, 67, 70, 73, 94)
-]
-TOKEN_WRITES = (38, 39, 40)
-"""These requests must come from a broker, which names the user."""
 RESTORED_AS_IS = ("topics", "configs", "features", "quotas", "acls", "scram", "tokens", "producers")
-
-
-class Ports:
-    """The adapters of one node. No request may get an internal error."""
-
-    def __init__(self, node, nursery, directory):
-        self.server = make_server(node, nursery)
-        self.service = self.server.service
-        self.server.tokens = TokenIndex(b"key", self.service)
-        figures = NodeFigures(self.service.view, None, directory)
-        self.application = Application(self.service, figures, {"127.0.0.1"}, {"http": Traffic()}, trio.Event())
-        self.kafka_client = None
-
-    async def http(self, method, path, body=b""):
-        print(method, path, body[:300])
-        waiting = [{"type": "http.request", "body": body}]
-        sent = []
-
-        async def receive():
-            return waiting.pop() if waiting else await trio.sleep_forever()
-
-        async def send(message):
-            sent.append(message)
-
-        scope = {
-            "type": "http", "asgi": {"spec_version": "2.4"}, "method": method, "path": path, "query_string": b"",
-            "headers": [(b"host", b"127.0.0.1")], "client": ("127.0.0.1", 5), "scheme": "http", "http_version": "1.1",
-        }  # fmt: skip
-        await self.application(scope, receive, send)
-        assert b'"code":"UNKNOWN_SERVER_ERROR"' not in b"".join(one.get("body", b"") for one in sent)
-        return sent[0]["status"]
-
-    async def line(self, line):
-        """The result of a line, after a check that it can be sent and read in both formats."""
-        print(ascii(line[:300]))
-        result = grammar.parse(line.encode()).request
-        if not isinstance(result, RefusedError):
-            [result] = await self.service.submit_all([result])
-        assert getattr(result, "code", "") != "UNKNOWN_SERVER_ERROR"
-        replies.parse_reply(replies.format_reply(result).encode())
-        for row in replies.format_reply(result, form="json").encode().split(b"\n")[:-1]:
-            json.loads(row)
-        return result
-
-    async def kafka(self, api, version, body, *, is_forwarded=False):
-        print(api.name, version, ascii(body)[:300])
-        self.kafka_client = self.kafka_client or await self.server.connect(principal="User:admin")
-        if is_forwarded:
-            response = await self.kafka_client.forward("u", api, version, body)
-        else:
-            response = await self.kafka_client.ask(api, version, body, "u")
-        assert -1 not in error_codes(response)
-
-
-async def write_line(ports, writes, spec):
-    await ports.line(writes.fitting_line(spec).decode())
-
-
-async def write_http(ports, writes, route):
-    await ports.http(route.method, *writes.fitting_request(route))
-
-
-async def write_kafka(ports, writes, api):
-    version = writes.random.randint(api.min_version, api.max_version)
-    body = writes.message(api.request, version)
-    try:
-        codec.encode_request(api, version, 1, "u", body)
-    except (CodecError, UnicodeError, struct.error):
-        return  # No client can send this.
-    is_forwarded = api.key in TOKEN_WRITES or (api.is_forwardable and writes.one_of(True, False))
-    await ports.kafka(api, version, body, is_forwarded=is_forwarded)
 
 
 async def write_everything(ports, writes):
     """Send each kind of write once, in a random order. Returns how many were committed, by port."""
-    kinds = {write_line: LINE_WRITES, write_http: HTTP_WRITES, write_kafka: KAFKA_WRITES}
-    steps = [(write, kind) for write, declared in kinds.items() for kind in declared]
+    steps = declared_writes()
     writes.random.shuffle(steps)
     committed = Counter()
     for number, (write, kind) in enumerate(steps):
