@@ -31,17 +31,18 @@ async def log_in(client: Client, user: str, password: str | None = None) -> int:
     return int((await give(client, f"\0{user}\0{password or f'pw-{user}'}".encode())).error_code)
 
 
-async def prove(client: Client, user: str, password: str) -> Any:
-    """Log in with SCRAM-SHA-256. Returns the last response."""
-    assert await shake_hands(client, "SCRAM-SHA-256") == 0
+async def prove(client: Client, user: str, password: str, mechanism: str = "SCRAM-SHA-256") -> Any:
+    """Log in with SCRAM. Returns the last response."""
+    assert await shake_hands(client, mechanism) == 0
+    hash_name = f"sha{mechanism.removeprefix('SCRAM-SHA-')}"
     bare = f"n={user},r=abc"
     first = await give(client, f"n,,{bare}".encode())
     assert first.error_code == 0
     nonce, salt, iterations = (part[2:] for part in first.auth_bytes.decode().split(","))
-    salted = hashlib.pbkdf2_hmac("sha256", password.encode(), base64.b64decode(salt), int(iterations))
-    client_key = hmac.digest(salted, b"Client Key", "sha256")
+    salted = hashlib.pbkdf2_hmac(hash_name, password.encode(), base64.b64decode(salt), int(iterations))
+    client_key = hmac.digest(salted, b"Client Key", hash_name)
     said = f"{bare},{first.auth_bytes.decode()},c=biws,r={nonce}".encode()
-    signature = hmac.digest(hashlib.sha256(client_key).digest(), said, "sha256")
+    signature = hmac.digest(hashlib.new(hash_name, client_key).digest(), said, hash_name)
     proof = bytes(one ^ other for one, other in zip(client_key, signature, strict=True))
     return await give(client, f"c=biws,r={nonce},p={base64.b64encode(proof).decode()}".encode())
 
