@@ -14,6 +14,8 @@ from yakt.metadata.records import AccessControlEntryRecord
 
 READ, WRITE, ALLOW, LITERAL, PREFIXED, TOPIC, ANY, MATCH = 3, 4, 3, 3, 4, 2, 1, 2
 
+DENY = 2
+
 ANY_ACL = wire.DeleteAclsFilter(1, None, 1, None, None, 1, 1)
 
 
@@ -97,3 +99,12 @@ async def test_a_follower_describes_acls_but_does_not_create_them(autojump_clock
         assert described.error_code == 0
         created = await client.ask(apis.CREATE_ACLS, 3, wire.CreateAclsRequest(ACLS))
         assert [one.error_code for one in created.results] == [41] * 3
+
+
+async def test_what_yakts_own_commands_refuse_as_a_slip_gets_kafkas_answer(server: KafkaServer) -> None:
+    client = await server.connect()
+    denial = wire.AclCreation(TOPIC, "payroll*", LITERAL, "User:alice", "2001:db8::7", READ, DENY)
+    [created] = (await client.ask(apis.CREATE_ACLS, 3, wire.CreateAclsRequest((denial,)))).results
+    on_all_topics = wire.DeleteAclsFilter(TOPIC, None, ANY, None, None, ANY, ANY)
+    [deleted] = (await client.ask(apis.DELETE_ACLS, 3, wire.DeleteAclsRequest((on_all_topics,)))).filter_results
+    assert (created.error_code, [acl.host for acl in deleted.matching_acls]) == (0, ["2001:db8::7"])

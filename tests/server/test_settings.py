@@ -2,9 +2,9 @@ import attrs
 import pytest
 
 from tests.support.voters import voter_configs
-from yakt.config.settings import Listener
+from yakt.config.settings import AccessConfig, Listener
 from yakt.net.address import Address
-from yakt.server.settings import raft_config
+from yakt.server.settings import controller_settings, raft_config
 
 
 @pytest.mark.parametrize(
@@ -15,3 +15,9 @@ def test_an_only_voter_waits_longer_for_its_real_cluster_if_that_can_be_far_away
     address = Address.parse(listen)
     config = attrs.evolve(voter_configs(tmp_path, 1, 1)[0], peer=Listener(address, address))
     assert raft_config(config).founding_wait == seconds
+
+
+@pytest.mark.parametrize("is_allowed", [False, True])
+def test_the_controller_knows_whether_a_resource_without_an_acl_is_open(tmp_path, is_allowed):
+    config = attrs.evolve(voter_configs(tmp_path, 1, 1)[0], access=AccessConfig(allow_without_acl=is_allowed))
+    assert controller_settings(config).allows_without_acl == is_allowed

@@ -151,7 +151,7 @@ class Leader(Cluster):
         try:
             command = self.command(line.removeprefix("failover, "))
             with mock.patch.object(partitions, "check_reporter", _believe):
-                self.do(command)
+                self.do(command, is_kafka=isinstance(command, c.DeleteAcls))  # which may include a DENY
         except RefusedError:
             return False
         self.kinds.update(map(type, getattr(command, "commands", [command])))

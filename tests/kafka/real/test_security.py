@@ -7,10 +7,11 @@ from pathlib import Path
 import attrs
 import pytest
 
-from tests.kafka.lab.cluster import WAIT_S, running_cluster
+from tests.kafka.lab.cluster import WAIT_S, KafkaCluster, running_cluster
 from tests.kafka.lab.releases import OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import Tools
 from yakt.config.settings import Config
+from yakt.errors import RefusedError
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -65,6 +66,21 @@ class Login:
 
 def with_authorization(config: Config) -> Config:
     return attrs.evolve(config, controller=attrs.evolve(config.controller, super_users=("User:ANONYMOUS",)))
+
+
+def lock_out_by_acls(cluster: KafkaCluster, alice: Login) -> None:
+    """All users may see b-1. After each slip and its correction, alice sees neither that topic nor her own."""
+    cluster.ask("ACL ADD topic/b- pattern=PREFIXED principal=User:* operation=ALL")
+    alice.wait("b-1", None)
+    denial = "principal=User:alice operation=ALL permission=DENY"
+    with pytest.raises(RefusedError, match="pattern=PREFIXED"):
+        cluster.ask(f"ACL ADD topic/b-* {denial}")
+    cluster.ask(f"ACL ADD topic/b- {denial} pattern=PREFIXED")
+    with pytest.raises(RefusedError, match="permission=ALLOW"):
+        cluster.ask("ACL DELETE principal=User:alice")
+    cluster.ask("ACL DELETE principal=User:alice permission=ALLOW")
+    alice.wait("a-1", NOT_VISIBLE)
+    assert NOT_VISIBLE in str(alice.describe("b-1"))
 
 
 @pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
@@ -141,3 +157,10 @@ def test_passwords_permissions_and_quotas(kafka_tools: Callable[[str], Tools], v
         assert len(cluster.ask("ACL LIST topic/b-1").rows) == 1
         cluster.ask("SCRAM DELETE bob")
         bob.wait("b-1", LOGIN)
+
+        lock_out_by_acls(cluster, alice)
+
+        # A new password replaces that for SCRAM-SHA-512, although the command does not name the mechanism.
+        cluster.ask("SCRAM SET alice password=new")
+        alice.wait("a-1", LOGIN)
+        assert NOT_VISIBLE in str(login("alice", "new", "SCRAM-SHA-512").describe("a-1"))
