@@ -106,7 +106,7 @@ def measure_node(tree: Path, config: Config) -> Iterator[tuple[str, float]]:
     with serving(tree, config) as pid, BlockingClient([config.line.listen], timeout=PATIENCE_S) as client:
         client.ask_line("SUMMARY timeout=60000")
         yield "start", (started_s := cpu_s(pid))
-        client.ask_line("HISTORY topic/old timeout=60000")
+        client.ask_line("HISTORY topic/old limit=1000 timeout=60000")
         yield "first HISTORY, without an index", cpu_s(pid) - started_s
         yield "memory after that, MB", resident_mb(pid)
 

@@ -124,7 +124,7 @@ def read_times(tree, aged, mode):
             client.ask_line("SUMMARY timeout=60000")
             for at in range(end - 1, int(start), (int(start) - end) // READS):  # Backwards, no read continues another.
                 before_s = cpu_s(node.pid)
-                client.ask_line(f"TOPIC LIST at={at} timeout=60000")
+                client.ask_line(f"TOPIC LIST at={at} limit=1000 timeout=60000")
                 times.append(cpu_s(node.pid) - before_s)
         return times, count
 

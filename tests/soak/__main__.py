@@ -151,7 +151,7 @@ class Soak:
             if len(self.samples) % 5 == 0:
                 await self.client.ask("BLAME", "topic/lasting")
             elif len(self.samples) % 5 == 1:
-                await self.client.ask("TOPIC LIST", at=written.pairs["offset"])
+                await self.client.ask("TOPIC LIST", at=written.pairs["offset"], limit=1000)
         return sample
 
 

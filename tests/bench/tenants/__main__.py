@@ -71,7 +71,7 @@ def create_tenants(systems: dict[str, Controller], step: int, batch: int) -> dic
 
 def wait_until_idle(controller: Controller) -> None:
     """A quiet node indexes its log, which must not count as the cost of a request."""
-    controller.lines.ask_line(f"HISTORY user/{load.name_of(0)} timeout=120000")
+    controller.lines.ask_line(f"HISTORY user/{load.name_of(0)} limit=1000 timeout=120000")
     for _ in range(30):
         before_s = controller.cpu_s()
         time.sleep(2)

@@ -94,7 +94,9 @@ class KafkaCluster:
                 rows = [row.pairs for row in answer.rows]
                 if holds(rows):
                     return rows
-                async with aclosing(self.client.watch(since=int(str(answer.pairs["offset"])))) as events:
+                async with aclosing(
+                    self.client.watch(since=int(str(answer.pairs["offset"])), timeout=WAIT_S)
+                ) as events:
                     async for _ in events:
                         answer = await self._ask_read(line)
                         rows = [row.pairs for row in answer.rows]
