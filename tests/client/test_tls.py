@@ -10,12 +10,14 @@ import pytest
 import trio
 import trio.testing
 
+from tests.client.either_client import each_client
 from tests.line.service import FakeService
 from tests.logs import capture_logs
 from tests.support.company import Issued, new_root
 from yakt.client.blocking_connection import BlockingConnection
 from yakt.client.tls import find_tls
 from yakt.client.trio_connection import TrioConnection
+from yakt.errors import NotReachedError
 from yakt.line.port.listener import ServerInfo, serve
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
@@ -93,3 +95,11 @@ async def test_a_client_whose_certificate_is_signed_with_sha_1_is_not_let_in(iss
                 )
             await trio.testing.wait_all_tasks_blocked()
     assert "is signed with SHA-1" in f"{refused.value} {logs}"
+
+
+@each_client
+async def test_a_watch_fails_at_a_node_whose_certificate_is_not_trusted(issuing: Issued, client_of) -> None:
+    async with listening(issuing.issue(HOST)) as port:
+        client = client_of(f"{HOST}:{port}", ca=issuing.root.authority("other").pem, timeout=0.1)
+        with pytest.raises(NotReachedError, match="certificate"):
+            await trio.to_thread.run_sync(client.watch, bool)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.client.answering_server import answering
 from tests.client.scripted_server import Script
 from yakt import cli
 
@@ -238,3 +239,18 @@ def test_the_commands_of_a_connection_work_too(word, reply, status, script, caps
     script(reply)
     assert cli.main([word]) == status
     assert capsys.readouterr().out == reply.strip() + "\n"
+
+
+@pytest.mark.parametrize(
+    ("flags", "lines"),
+    [
+        ([], 'OK watching=true since=1\n* lost since=4 reason="no leader"\n'),
+        (["--json"], '{"_":"ok","watching":true}\n{"_":"lost","event":true,"since":4,"reason":"no leader"}\n'),
+    ],
+)
+def test_a_lost_watch_ends_the_command_although_the_connection_stays_open(flags, lines, capsys):
+    with answering(lambda _line: lines, hello='{"_":"ok"}') as server:
+        assert cli.main(["watch", "--server", server.address, *flags]) == 1
+    out, err = capsys.readouterr()
+    assert out == lines
+    assert "the watch has ended: no leader; to continue, repeat it with since=4" in err

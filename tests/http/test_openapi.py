@@ -39,6 +39,19 @@ def _check_references(node: Any, schemas: dict[str, Any]) -> None:
             _check_references(value, schemas)
 
 
+def test_the_document_declares_the_link_the_logins_and_the_partitions_of_a_topic() -> None:
+    routes = (*ROUTES, *ALIASES)
+    found = openapi.document(routes, "0")
+    for spec in routes:
+        response = found["paths"][spec.path][spec.method.lower()]["responses"][str(spec.status)]
+        assert ("Link" in response.get("headers", ())) == spec.paged, spec.path
+    schemes = found["components"]["securitySchemes"]
+    assert [scheme.get("scheme", scheme["type"]) for scheme in schemes.values()] == ["basic", "mutualTLS"]
+    assert found["security"] == [{}, *({name: []} for name in schemes)]
+    partitions = found["components"]["schemas"]["TopicRecord"]["properties"]["partitions"]
+    assert partitions["items"] == {"$ref": "#/components/schemas/PartitionRecord"}
+
+
 def test_a_config_without_its_prefix_is_recognized() -> None:
     (spec,) = (spec for spec in ROUTES if (spec.method, spec.path) == ("POST", "/v1/topics"))
     spec.check_parameters(["config.retention.ms", "timeout"])

@@ -301,3 +301,27 @@ def test_a_reply_is_not_written_into_the_next_prompt_on_a_busy_machine(node, tmp
     assert "OK" in terminal.see("OK")
     terminal.type_at_prompt("exit\r")
     assert terminal.end() == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cause", ["lost event", "lost connection"])
+def test_a_script_whose_watch_is_lost_fails_without_waiting_for_more_input(node: ListeningNode, cause: str) -> None:
+    with subprocess.Popen(
+        [sys.executable, "-m", "yakt.shell", "--server", node.address],
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=ROOT, env=ENVIRONMENT,
+    ) as shell:  # fmt: skip
+        shell.stdin.write("WATCH\n")
+        shell.stdin.flush()
+        assert shell.stdout.readline().startswith("OK watching=true")
+        if cause == "lost event":
+            node.do(lambda: node.service.lose(1))
+        else:
+            node.stop()
+        assert shell.wait(HANGS_S) == 1
+        assert "the watch has ended" in shell.stderr.read()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("ending", ["", "QUIT\n", "UNWATCH\nRUOK\n"])
+def test_a_script_that_ends_its_own_watch_does_not_report_it_as_lost(node: ListeningNode, ending: str) -> None:
+    assert "the watch has ended" not in pipe(f"WATCH\n{ending}", "--server", node.address).stderr
