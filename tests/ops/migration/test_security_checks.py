@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 import trio
 
+from tests.controller.cluster import Cluster
 from tests.kafka.harness import Client
 from tests.kafka.logins import give
 from tests.support.kafka_directories import UUID, with_log
@@ -22,13 +23,16 @@ from yakt.config.file import load_config
 from yakt.kafka import apis
 from yakt.kafka.messages.cluster import DescribeClusterRequest
 from yakt.kafka.messages.connections import SaslHandshakeRequest
+from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.own_command import yakt_command
 from yakt.metadata import records as r
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, STATIC_KEYS
+from yakt.metadata.commands import RegisterBroker
 from yakt.metadata.scram import stored_key_of
 from yakt.ops.migration import kafka_properties
 from yakt.ops.migration.kafka_server import read_server
+from yakt.ops.migration.security_checks import login_warnings
 from yakt.storage import format as fmt
 
 AUTHORIZER = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"
@@ -279,6 +283,14 @@ def test_a_cluster_with_passwords_but_an_open_controller_is_warned_until_it_choo
     text = re.sub(r"(?m)^super_users.*\n", "", file.read_text())
     file.write_text(text.replace("[access]\n", f"[access]\n{choice}\n"))
     assert "change the password of another user" not in machine.check(0)
+
+
+@pytest.mark.parametrize("protocol", ["PLAINTEXT", "SSL", "SASL_PLAINTEXT"])
+def test_a_cluster_whose_brokers_can_have_logins_without_scram_is_warned_too(tmp_path, protocol):
+    cluster = Cluster()
+    cluster.do(RegisterBroker(11, "h", 9092, protocol=protocol))
+    [config] = dev_configs(tmp_path, nodes=1, base_port=0)
+    assert ("delete a topic" in "".join(login_warnings(config, cluster.image))) == (protocol != "PLAINTEXT")
 
 
 def test_ignore_acls_is_an_obstacle_once_the_log_has_acls(machine, check):
