@@ -203,8 +203,8 @@ async def test_the_difference_of_two_states(client: Living, nursery: trio.Nurser
             client = await restarted(client, nursery)
         found = await answer(client, f"DIFF {start} {end}")
         names = shown(found.rows, "name", "topic", "partition", "entity", "key", "deleted")
-        assert names[0] == "topic gone True"
-        assert sorted(names[1:]) == sorted(
+        assert names[:3] == ["topic gone True", "partition gone 0 True", "partition gone 1 True"]
+        assert sorted(names[3:]) == sorted(
             ["topic made", "partition made 0", "config topic/kept retention.ms", "topic kept", "partition kept 2"]
             + [name for name in ("partition kept 0", "partition kept 1") if name in names]
         )
