@@ -3,6 +3,8 @@
 tests/queries/test_mistyped_names.py has the many ways to mistype the names in a DENY.
 """
 
+import re
+
 import attrs
 import pytest
 
@@ -11,6 +13,7 @@ from tests.controller.typed_lines import answer_to, run
 from tests.node.cluster import parse
 from yakt.errors import RefusedError
 from yakt.image.access import AccessRules
+from yakt.image.acl_table import AclTable, candidate_subjects
 from yakt.line import grammar
 from yakt.metadata.permissions import on_topic
 
@@ -81,7 +84,16 @@ def test_a_mistyped_deny_is_refused_even_if_it_is_already_stored():
     assert "deny nothing" in refusal(having(deny("payroll*", "bob")), deny("payroll*", "bob"))
 
 
-@pytest.mark.parametrize(("typed", "meant"), [("shop", "CN=shop"), ("CN=shop", "shop")])
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("shop", "CN=shop"),
+        ("CN=shop", "shop"),
+        ("CN=shop", "CN=shop,O=Acme"),
+        ("shop", "CN=shop,O=Acme"),
+        ("shop", "O=Acme,OU=a+CN=shop"),
+    ],
+)
 @pytest.mark.parametrize("line", [deny("orders", "{}"), "ACL DELETE principal=User:{}"])
 def test_the_name_of_a_certificate_is_not_confused_with_its_principal(line, typed, meant):
     cluster = having(allow("orders", meant))
@@ -90,6 +102,78 @@ def test_the_name_of_a_certificate_is_not_confused_with_its_principal(line, type
     assert may_read(cluster, meant, "orders")
     answer_to(cluster, line.format(meant))
     assert not may_read(cluster, meant, "orders")
+
+
+def test_a_subject_is_known_by_its_common_name_before_its_acl_is_committed_and_until_its_last_is_deleted():
+    cluster = Cluster()
+    cluster.submit(parse(allow("orders", "CN=shop,O=Acme")).command)
+    with pytest.raises(RefusedError, match="O=Acme"):
+        run(cluster, deny("orders", "shop"))
+    cluster.commit()
+    run(cluster, allow("payroll", "CN=shop,O=Acme"), "ACL DELETE topic/orders")
+    assert "O=Acme" in refusal(cluster, deny("orders", "shop"))
+    run(cluster, "ACL DELETE topic/payroll")
+    assert list(candidate_subjects(cluster.image.acls, "shop")) == []
+
+
+@pytest.mark.parametrize("typed", ["CN=shop,O=Other", "sho", "Acme", "CN=Acme"])
+def test_another_subject_is_not_confused_with_a_stored_one(typed):
+    assert answer_to(having(allow("orders", "CN=shop,O=Acme")), deny("orders", typed))["added"] == 1
+
+
+def test_the_guards_of_one_tenant_scan_no_other_acls(monkeypatch):
+    cluster = having(*(allow(f"t{number}", f"CN=shop{number},O=Acme") for number in range(3)))
+    monkeypatch.setattr(AclTable, "known_order", lambda _table: pytest.fail("all ACLs were scanned"))
+    assert "CN=shop1,O=Acme" in refusal(cluster, "ACL DELETE principal=User:shop1")
+    assert answer_to(cluster, "ACL DELETE topic/t1 principal=User:CN=shop2,O=Acme")["deleted"] == 0
+
+
+WIDER_ALLOWS = [
+    ("topic/payroll operation=ALL", "topic/payroll operation=READ"),
+    ("topic/payroll operation=ALL", "operation=READ permission=ALLOW"),
+    ("topic/payroll operation=READ", "topic/payroll operation=DESCRIBE"),
+    ("topic/payroll operation=READ", "topic/payroll operation=ALL"),
+    ("topic/payroll operation=READ", "topic/payroll host=10.0.0.1"),
+    ("topic/pay operation=READ pattern=PREFIXED", "topic/payroll"),
+    ("topic/* operation=READ", "topic/payroll pattern=LITERAL"),
+]
+
+
+@pytest.mark.parametrize(("stored", "selection"), WIDER_ALLOWS)
+def test_a_deletion_that_matches_nothing_fails_while_another_allow_gives_that_access(stored, selection):
+    cluster = having(f"ACL ADD {stored} principal=User:bob")
+    line = f"ACL DELETE {selection} principal=User:bob"
+    message = refusal(cluster, line)
+    assert f'on "{stored.split()[0]}"' in message
+    assert answer_to(cluster, f"{line} {OVERRIDE}")["deleted"] == 0
+    assert answer_to(cluster, line, is_kafka=True)["deleted"] == 0
+
+    answer_to(cluster, "ACL DELETE " + re.search(r"id=\S+", message)[0])
+    assert not may_read(cluster, "bob", "payroll")
+    assert answer_to(cluster, line)["deleted"] == 0
+
+
+@pytest.mark.parametrize(
+    "selection",
+    [
+        "topic/orders",
+        "group/payroll",
+        "topic/payroll operation=WRITE",
+        "topic/payroll host=10.0.0.2",
+        "topic/payroll permission=DENY",
+        "pattern=LITERAL",
+    ],
+)
+def test_an_allow_for_other_access_does_not_keep_a_deletion_from_being_repeated(selection):
+    cluster = having(allow("pay", "bob", "pattern=PREFIXED host=10.0.0.1"), allow("*", "*"))
+    assert answer_to(cluster, f"ACL DELETE {selection} principal=User:bob")["deleted"] == 0
+
+
+@pytest.mark.parametrize("selection", ["permission=ALLOW", "operation=READ permission=ALLOW", "pattern=LITERAL"])
+def test_a_deletion_across_all_users_and_resources_deletes_nothing_unless_it_is_meant(selection):
+    cluster = having(allow("orders", "ann"), allow("payroll", "bob"))
+    assert "all users on all resources" in refusal(cluster, f"ACL DELETE {selection}")
+    assert answer_to(cluster, f"ACL DELETE {selection} {OVERRIDE}")["deleted"] == 2
 
 
 def test_an_earlier_deny_for_the_confused_principal_excuses_no_other_and_can_be_deleted():
@@ -132,7 +216,7 @@ def test_an_acl_with_a_mistyped_name_is_deleted_by_that_name():
 
 @pytest.mark.parametrize(
     "selection",
-    ["principal=User:bob", "principal=User:*", "topic/*", "cluster/", "host=::1", "host=*", "operation=ALL"],
+    ["principal=User:bob", "principal=User:*", "topic/*", "cluster/", "host=::1", "host=*"],
 )
 def test_a_deletion_with_plausible_names_can_be_repeated(selection):
     cluster = having(allow("orders", "CN=shop", "host=10.0.0.1"))

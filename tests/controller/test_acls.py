@@ -15,7 +15,7 @@ from yakt.metadata import commands as c
 from yakt.metadata import queries as q
 from yakt.metadata import records as r
 from yakt.metadata.acls import MATCH, Acl, AclFilter
-from yakt.metadata.request import Request
+from yakt.metadata.request import Origin, Request
 from yakt.queries.answer import answer
 from yakt.queries.in_words import in_words
 
@@ -45,7 +45,7 @@ def test_an_acl_is_added_once() -> None:
     assert cluster.do(c.AddAcls(both))["skipped"] == 2
     ids = {row.record.id for row in cluster.image.acls.rows()}  # type: ignore[union-attr]
     assert len(ids) == len(cluster.image.acls) == 2
-    cluster.do(c.DeleteAcls((AclFilter(operation=READ),)))
+    cluster.do(c.DeleteAcls((AclFilter(operation=READ),)), override_policy=True)
     assert cluster.do(c.AddAcls(both))["added"] == 1
 
 
@@ -93,7 +93,9 @@ def test_a_filter_of_exact_parts_means_whatever_has_them(parts: dict[str, Any]) 
 def test_each_filter_of_a_deletion_is_answered_whole() -> None:
     cluster = Cluster()
     cluster.do(c.AddAcls((acl(), acl(operation=WRITE), acl("other"))))
-    decided = cluster.submit(c.DeleteAcls((AclFilter(resource_name="orders"), AclFilter(operation=READ))))
+    decided = cluster.submit(
+        c.DeleteAcls((AclFilter(resource_name="orders"), AclFilter(operation=READ))), is_kafka=True
+    )
     rows = decided.result.rows  # type: ignore[union-attr]
     assert sorted((row.pairs["filter"], row.pairs["resource"], row.pairs["operation"]) for row in rows) == [
         (0, "topic/orders", "READ"), (0, "topic/orders", "WRITE"), (1, "topic/orders", "READ"),
@@ -144,7 +146,7 @@ def test_if_offset_is_of_the_whole_list() -> None:
 def test_what_is_said() -> None:
     cluster = Cluster()
     cluster.do(c.AddAcls((acl(), acl("ord", pattern=PREFIXED, permission=DENY, host="10.0.0.1"))))
-    cluster.do(c.DeleteAcls((AclFilter(permission=ALLOW),)))
+    cluster.do(c.DeleteAcls((AclFilter(permission=ALLOW),)), override_policy=True)
     assert [in_words(change) for change in cluster.told if change.kind == "acl"] == [
         "an ACL was added: User:alice may READ topic/orders from any host",
         "an ACL was added: User:alice must not READ every resource that starts with topic/ord from 10.0.0.1",
@@ -158,10 +160,10 @@ def test_a_deletion_by_many_filters_is_bounded(monkeypatch: pytest.MonkeyPatch) 
     everything = AclFilter()
     monkeypatch.setattr("yakt.controller.acls.ROWS_MAX", 50)
     with pytest.raises(RefusedError, match="more than 50 ACLs") as refused:
-        cluster.do(c.DeleteAcls((everything, everything)))
+        cluster.do(c.DeleteAcls((everything, everything)), is_kafka=True)
     assert refused.value.kafka == 44
     assert len(cluster.image.acls) == 30
-    assert cluster.do(c.DeleteAcls((everything,)))["deleted"] == 30
+    assert cluster.do(c.DeleteAcls((everything,)), is_kafka=True)["deleted"] == 30
 
 
 @pytest.mark.parametrize("pattern", [LITERAL, MATCH])
@@ -200,7 +202,7 @@ def test_a_deletion_pauses_between_pieces_and_skips_nothing(monkeypatch, steps):
     monkeypatch.setattr("yakt.controller.acls.PIECE_STEPS", steps)
     cluster = Cluster()
     cluster.do(c.AddAcls(tuple(acl(f"t{number}") for number in range(30))))
-    request, pauses = Request(c.DeleteAcls((AclFilter(),))), 0
+    request, pauses = Request(c.DeleteAcls((AclFilter(),)), Origin(override_policy=True)), 0
     while (outcome := cluster.active.submit(request, cluster.now, cluster.now_ms)) is None:
         pauses += 1
     assert (outcome.result.pairs["deleted"], pauses >= 30 // steps) == (30, True)

@@ -21,7 +21,7 @@ from yakt.kafka.messages import security as wire
 from yakt.metadata import commands as c
 from yakt.metadata import queries as q
 from yakt.metadata.acls import ALLOW, ANY, LITERAL, MATCH, PREFIXED, Acl, AclFilter
-from yakt.metadata.request import Options, Request
+from yakt.metadata.request import Options, Origin, Request
 from yakt.metadata.rows import quota_entity
 from yakt.queries.answer import answer
 
@@ -156,7 +156,7 @@ async def test_lists_of_the_past_agree_with_a_scan_at_that_time(autojump_clock, 
     chance, past = random.Random(piece), {}
     async with running_server() as server:
         for _ in range(50):
-            await server.service.submit(Request(any_command(chance)))
+            await server.service.submit(Request(any_command(chance), Origin(override_policy=True)))
             past[server.service.applied_end_offset] = expected_lists(server.service.image, chance)
         for offset, lists in past.items():
             for query, expected in lists.items():
@@ -182,7 +182,7 @@ def test_a_deletion_looks_only_at_the_acls_of_its_tenant(monkeypatch):
 def test_a_deletion_in_pieces_is_atomic_and_finds_what_is_committed_meanwhile():
     cluster = Cluster()
     cluster.submit(tenants(3 * PIECE_ACLS))
-    request, sizes = Request(c.DeleteAcls((AclFilter(),))), set()
+    request, sizes = Request(c.DeleteAcls((AclFilter(),)), Origin(override_policy=True)), set()
     while cluster.active.submit(request, cluster.now, cluster.now_ms) is None:
         cluster.commit()
         sizes.add(len(cluster.image.acls))
@@ -195,7 +195,7 @@ def delete_all_during_scan(server, monkeypatch):
 
     async def pause(work, **options):
         if work is budget.BULK and server.service.image.acl_table.pins and next(pauses) == 1:
-            await server.service.submit(Request(c.DeleteAcls((AclFilter(),))))
+            await server.service.submit(Request(c.DeleteAcls((AclFilter(),)), Origin(override_policy=True)))
         return await wait(work, **options)
 
     monkeypatch.setattr(budget, "wait", pause)

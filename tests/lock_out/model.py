@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import attrs
 
-USERS = ("ann", "bob", "CN=shop")
+USERS = ("ann", "bob", "CN=shop,O=Acme")
 """The last logs in with a certificate."""
 TOPICS = ("orders", "pay", "payroll", "payroll-eu")
 OPERATIONS = ("DESCRIBE", "DESCRIBE_CONFIGS", "CREATE")

@@ -98,8 +98,8 @@ class Operator:
     def mistyped_principals(self, command, user):
         principals = [self.chance.choice((f"user:{user}", f"User:{user}\r", user, "User:"))]
         # Only the ALLOWs of a certificate tell the nodes that it exists.
-        if user == "CN=shop" and any(acl.user == user and acl.permission == "ALLOW" for acl in self.access.acls):
-            principals.append("User:shop")
+        if user == USERS[-1] and any(acl.user == user and acl.permission == "ALLOW" for acl in self.access.acls):
+            principals.append(self.chance.choice(("User:shop", "User:CN=shop")))
         return [command.changed(principal=principal) for principal in principals]
 
     async def add(self, acl, *, is_lock_out=False):
@@ -123,7 +123,10 @@ class Operator:
     async def delete_acls(self):
         """Delete the ALLOWs of a user, of a resource or of a host, or those that have several of these parts."""
         grants = sorted(acl for acl in self.access.acls if acl.permission == "ALLOW" and acl.user != "admin")
-        one = self.chance.choice([acl for acl in grants if acl.host not in NOBODYS_HOSTS] or [self.draw_acl("ALLOW")])
+        effective = [acl for acl in grants if acl.host not in NOBODYS_HOSTS]
+        if not effective:
+            return
+        one = self.chance.choice(effective)
         parts = self.chance.choice(("user", "user", "user name", "name pattern", "user host", "user name operation"))
         wanted = {part: getattr(one, part) for part in parts.split()}
         deleted = {
@@ -140,8 +143,14 @@ class Operator:
         slips = [command.changed(permission=None), command.changed(principal="")]
         if "user" in wanted:
             slips += self.mistyped_principals(command, one.user)
+            # No ACL has WRITE or this topic, so these filters select nothing, although `one` covers what they name.
+            if one.operation == "ALL":
+                slips.append(command.changed(operation="WRITE"))
+            if one.pattern == "PREFIXED" or one.name == "*":
+                slips.append(command.changed("topic/payroll-eu"))
         if "name" in wanted:
             slips.append(command.changed("topic/"))
+        slips.append(Command("ACL DELETE", (), {"permission": "ALLOW"}))
 
         if self.access.opens_a_topic(deleted):
             if self.interface != "kafka":

@@ -5,13 +5,14 @@ much or nothing. Kafka accepts all of these, so `acls` does not apply these guar
 """
 
 from collections.abc import Collection, Iterator, Sequence
+from itertools import chain
 
 from yakt.errors import RefusedError
-from yakt.ids import Uuid
-from yakt.image.acl_table import candidates
+from yakt.ids import Uuid, format_uuid
+from yakt.image.acl_table import PIECE_ACLS, candidate_subjects, candidates
 from yakt.image.lookups import scram_credentials
 from yakt.image.state import State
-from yakt.metadata import errors
+from yakt.metadata import acls, errors
 from yakt.metadata.acls import ALLOW, ANY, MATCH, PREFIXED, WILDCARD, Acl, AclFilter, resource_text
 from yakt.metadata.mistyped_names import Mistake, acl_mistakes, filter_mistakes, shown_name
 from yakt.metadata.records import AccessControlEntryRecord
@@ -19,7 +20,6 @@ from yakt.metadata.records import AccessControlEntryRecord
 PIECE_RESOURCES = 50
 """How many resources `check_none_opened` looks at before other work gets its turn."""
 _USER = "User:"
-_CERTIFICATE = "User:CN="
 
 
 def check_denial(state: State, acl: Acl) -> None:
@@ -28,22 +28,39 @@ def check_denial(state: State, acl: Acl) -> None:
         raise _mistyped("This DENY would probably deny nothing, so it was not added.", mistakes)
 
 
-def check_empty_selection(state: State, wanted: AclFilter) -> None:
-    """Raise RefusedError if a mistyped name is probably the reason why a deletion has selected no ACL.
+def check_empty_selection(state: State, wanted: AclFilter) -> Iterator[None]:
+    """Raise RefusedError if a deletion has selected no ACL because of a mistyped name, or if a wider ALLOW remains.
 
-    With plausible names, such a deletion succeeds, so that a script can be repeated.
+    Otherwise such a deletion succeeds, so that a script can be repeated. This yields after each piece of work.
     """
     if mistakes := filter_mistakes(wanted) or _confused_principal(state, wanted.principal):
         raise _mistyped("No ACL matches, so no access was taken away.", mistakes)
 
+    revokes_from_principal = wanted.principal is not None and wanted.id is None and wanted.permission in (ANY, ALLOW)
+    if not revokes_from_principal:
+        return
+    pattern = wanted.pattern if wanted.resource_name is None else MATCH
+    grants = AclFilter(wanted.resource_type, wanted.resource_name, pattern, wanted.principal, permission=ALLOW)
+    for count, row in enumerate(candidates(state.acls, (grants,)), 1):
+        if grants.matches(row.record) and _still_allows(row.record, wanted):
+            raise _access_stays(row.record)
+        if count % PIECE_ACLS == 0:
+            yield
 
-def check_resource_is_named(wanted: AclFilter) -> None:
-    """Raise RefusedError for `topic/`, which is what `topic/$NAME` becomes if the variable is not set."""
+
+def check_something_is_named(wanted: AclFilter) -> None:
+    """Raise RefusedError for what is left of a deletion if a variable is not set: `topic/`, or no name at all."""
     if wanted.resource_type != ANY and wanted.resource_name is None:
         raise errors.bad_argument(
             "resource",
             "The resource has no name, so nothing was deleted. Write the name after the slash. To delete the ACLs on "
             "all resources of this type, add override-policy=true",
+        )
+    if all(part is None for part in (wanted.resource_name, wanted.principal, wanted.host, wanted.id)):
+        raise errors.bad_argument(
+            "resource",
+            "This selects ACLs of all users on all resources, so nothing was deleted. Name a resource, a principal, a "
+            "host or an id. To delete all these ACLs, add override-policy=true",
         )
 
 
@@ -88,18 +105,40 @@ def _stays_covered(state: State, acl: AccessControlEntryRecord, deleted: Collect
     return any(map(covering.matches, others))
 
 
+def _still_allows(grant: AccessControlEntryRecord, wanted: AclFilter) -> bool:
+    """Whether an ALLOW applies to the operation and the host of a deletion. People write ALL for every operation."""
+    implying = acls.IMPLYING.get(wanted.operation, (wanted.operation,))
+    has_operation = wanted.operation in (ANY, acls.ALL) or grant.operation in (acls.ALL, *implying)
+    has_host = wanted.host is None or acls.is_host_of(acls.comparable_host(wanted.host), grant.host)
+    return has_operation and has_host
+
+
+def _access_stays(grant: AccessControlEntryRecord) -> RefusedError:
+    return errors.policy_violation(
+        f"No ACL matches, and {shown_name(grant.principal)} keeps access through the ALLOW of "
+        f"{acls.OPERATION_NAMES.get(grant.operation)} on {shown_name(resource_text(grant))} with "
+        f"pattern={acls.PATTERN_NAMES.get(grant.pattern_type)} and the host {shown_name(grant.host)}. Delete that ACL "
+        f"with id={format_uuid(grant.id)} as the only filter, or add a DENY instead. If that access is to stay, add "
+        "override-policy=true"
+    )
+
+
 def _confused_principal(state: State, principal: str | None) -> list[Mistake]:
-    """The certificate `shop` is User:CN=shop, or with a mapping rule User:shop. People write one for the other."""
+    """The certificate `shop` is User:CN=shop or User:CN=shop,O=Acme, or with a mapping rule User:shop.
+
+    People write one for the other.
+    """
     if principal is None or not principal.startswith(_USER):
         return []
     user = principal.removeprefix(_USER)
-    is_certificate = principal.startswith(_CERTIFICATE)
-    other = _USER + principal.removeprefix(_CERTIFICATE) if is_certificate else _CERTIFICATE + user
-    if user == WILDCARD or not _has_grant(state, other):
+    if user == WILDCARD or _has_grant(state, principal) or scram_credentials(state, user):
         return []
-    if _has_grant(state, principal) or scram_credentials(state, user):
-        return []
-    return [Mistake("principal", principal, f"has no ALLOW and no password, so you may mean {shown_name(other)}")]
+    name = user.removeprefix("CN=")
+    for other in chain([_USER + name], candidate_subjects(state.acls, name)):
+        if _has_grant(state, other):
+            problem = f"has no ALLOW and no password, so you may mean {shown_name(other)}"
+            return [Mistake("principal", principal, problem)]
+    return []
 
 
 def _has_grant(state: State, principal: str) -> bool:

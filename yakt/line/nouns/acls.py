@@ -168,8 +168,9 @@ ACLS = (
         reply=("offset", "deleted"),
         notes=(
             "A DENY is deleted only with permission=DENY or id=, because its principal may gain access.",
-            "These need override-policy=true: topic/ without a name, which means every topic; a name that looks "
-            "mistyped and matches no ACL; and with allow_without_acl, the last ACL of a resource.",
+            "These need override-policy=true: topic/ without a name, which means every topic; no resource, principal, "
+            "host or id; no match, if a name looks mistyped or the principal keeps that access through another ALLOW; "
+            "and with allow_without_acl, the last ALLOW of a resource.",
         ),
         examples=(
             Example(line="ACL DELETE topic/orders principal=User:alice", text="the ACLs of alice for this topic"),
