@@ -122,6 +122,8 @@ def test_a_user_whose_name_looks_like_an_option_can_log_in():
     [
         (("ACL DELETE", "topic/orders"), {"principal": None}),
         (("ACL DELETE", None), {"principal": "User:bob"}),
+        (("SCRAM DELETE", "bob"), {"mechanism": None}),
+        (("SCRAM SET", "bob"), {"password": "secret", "mechanism": None}),
         (("QUOTA DELETE", None), {"user": "bob"}),
         (("CONFIG DELETE", "topic/orders", "retention.ms", "check=true"), {}),
         (("CONFIG DELETE", "topic/orders", "retention.ms", "--dry-run"), {}),

@@ -14,7 +14,7 @@ from yakt.line.grammar import unknown_command
 from yakt.line.registry import CommandSpec
 from yakt.line.requests import Argument, format_line, looks_like_option
 from yakt.line.words import SplitError, split
-from yakt.metadata.commands import DeleteAcls
+from yakt.metadata.commands import DeleteAcls, DeleteScramCredentials, SetScramCredential
 from yakt.metadata.properties import CHANGING, commands_that
 from yakt.metadata.queries import EnsureVoter, ReplaceVoter
 
@@ -196,7 +196,7 @@ def format_command(spec: CommandSpec, words: Sequence[Argument], keys: Mapping[s
             pairs += [(_free_key(spec, f"{spec.free.prefix}{inner}"), item) for inner, item in value.items()]
         elif value is not None:
             pairs.append((name, value))
-        elif spec.command is DeleteAcls and spec.option(name) is not None:
+        elif _narrows_a_deletion(spec, name):
             raise _none_given(spec, name)
     return format_line(spec.name, words, pairs)
 
@@ -211,6 +211,13 @@ def _check_words(spec: CommandSpec, words: Sequence[Argument]) -> None:
     if any(isinstance(word, str) and looks_like_option(word) for word in words[single_count:]):
         message = f'pass the options of {spec.name} as keyword arguments: ask("{spec.name}", WORD, key=VALUE)'
         raise RefusedError("BAD_ARGUMENT", f"{message}; nothing was sent", hint=f"HELP {spec.name}")
+
+
+def _narrows_a_deletion(spec: CommandSpec, key: str) -> bool:
+    """Whether the command removes more without this option. SCRAM SET removes the passwords that it replaces."""
+    if spec.command in (DeleteScramCredentials, SetScramCredential):
+        return key == "mechanism"
+    return spec.command is DeleteAcls and spec.option(key) is not None
 
 
 def _key_in_line(spec: CommandSpec, keyword: str) -> str:
