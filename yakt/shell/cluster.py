@@ -8,10 +8,10 @@ import trio
 
 from yakt.client.login import Login
 from yakt.client.replies import Reply, parse_line
-from yakt.client.requests import hello_line
+from yakt.client.requests import ANSWER_S, hello_line
 from yakt.client.servers import Routing, advise_on_defaults
 from yakt.client.tls import find_tls
-from yakt.client.trio_connection import TrioConnection
+from yakt.client.trio_connection import WATCH_PING_S, TrioConnection
 from yakt.console.every_voter import Verdict, ask_every_voter
 from yakt.console.output import describe_lost_watch, printable_line
 from yakt.console.wrong_port import diagnose_port
@@ -52,6 +52,9 @@ class ShellConnection:
     ) -> None:
         self._on_watch_lost = on_watch_lost
         self._watch_count = 0
+        self._ping_count = 0
+        """How many of the next replies answer the shell's own PINGs, and are not shown."""
+        self._sending = trio.Lock()
         self._login = login
         self._auth_line = None if login is None else login.line
         """The last login that a server has accepted. A script can change it with AUTH."""
@@ -94,6 +97,7 @@ class ShellConnection:
             self.node = connection.hello.optional("node", int) if isinstance(connection.hello, Reply) else None
             self._connection = connection
             self._watch_count = 0
+            self._ping_count = 0
             nursery.start_soon(self._receive, connection)
             return
         advice = advise_on_defaults(self._routing.servers)
@@ -107,9 +111,11 @@ class ShellConnection:
 
         Raises ConnectionError if the connection is lost before that: the command may have been carried out or not.
         """
-        assert self._connection is not None
+        connection = self._connection
+        assert connection is not None
         awaited = self._awaited = _AwaitedReply(line)
-        await self._connection.send(line)
+        async with self._sending:
+            await connection.send(line)
         await awaited.is_over.wait()
         if awaited.end is None:
             raise ConnectionError("the connection was lost before the reply: the command may have been carried out")
@@ -133,9 +139,12 @@ class ShellConnection:
     async def _receive(self, connection: TrioConnection) -> None:
         """Show what comes over this connection until it ends."""
         try:
-            while lines := await connection.receive_lines():
+            while lines := await self._receive_lines(connection):
                 for text in lines:
                     line = parse_line(text)
+                    if line.is_end and self._ping_count:
+                        self._ping_count -= 1
+                        continue
                     self._show(printable_line(text), line)
                     self._count_watches(line)
                     if line.is_end:
@@ -149,6 +158,21 @@ class ShellConnection:
             if self._watch_count:
                 self._on_watch_lost(f"the watch has ended, because the connection to {connection.address} was lost")
         self._awaited.is_over.set()
+
+    async def _receive_lines(self, connection: TrioConnection) -> list[bytes]:
+        """The next lines. While only watches are running, a node that hangs counts as a lost connection."""
+        only_watches = False
+        while not only_watches:
+            with trio.move_on_after(WATCH_PING_S):
+                return await connection.receive_lines()
+            only_watches = self._watch_count > 0 and self._awaited.is_over.is_set()
+
+        with trio.move_on_after(ANSWER_S):
+            async with self._sending:
+                self._ping_count += 1
+                await connection.send("PING")
+            return await connection.receive_lines()
+        raise TimeoutError("the node has stopped responding")
 
     def _count_watches(self, line: ReplyLine) -> None:
         """Keep track of how many watches run, so that none ends unnoticed."""
