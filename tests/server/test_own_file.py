@@ -4,6 +4,7 @@ import errno
 import re
 import signal
 from pathlib import Path
+from types import SimpleNamespace
 
 import attrs
 import pytest
@@ -69,6 +70,27 @@ async def test_a_node_keeps_running_while_the_directory_of_its_file_is_unreadabl
     assert "Permission denied" in reason
 
 
+async def test_an_invalid_file_is_reported_only_if_it_is_still_invalid_at_the_next_check(tmp_path, monkeypatch):
+    invalid = f"{CONFIG}[access\n"
+    texts = [CONFIG, invalid, CONFIG, invalid, invalid, f"{invalid}#", CONFIG, "", ""]
+    reported = []
+
+    async def read(*_arguments, **_options):
+        reported.append(bool(watcher.troubles()))
+        if not texts:
+            scope.cancel()
+            await trio.sleep_forever()
+        return texts.pop(0)
+
+    monkeypatch.setattr(trio.to_thread, "run_sync", read)
+    monkeypatch.setattr(own_file, "CHECK_S", 0)
+    driver = SimpleNamespace(core=SimpleNamespace(me=SimpleNamespace(id=1)))
+    watcher = own_file.OwnFile(tmp_path / "yakt.toml", parse_config(CONFIG, ""), {1, 2}, driver, lambda _peer: None)
+    with trio.CancelScope() as scope:
+        await watcher.watch()
+    assert reported[1:] == [False, False, False, False, True, True, False, False, False]
+
+
 @pytest.mark.slow
 @pytest.mark.processes
 async def test_health_reports_edited_access_until_the_restart_and_the_node_stays_ready(tmp_path):
@@ -83,10 +105,12 @@ async def test_health_reports_edited_access_until_the_restart_and_the_node_stays
 
         original = node.config_path.read_text()
         edited = format_config(attrs.evolve(node.config, access=AccessConfig(super_users=("User:admin",))))
-        for text in (edited, f"# undone\n{original}", edited):
+        undone = f"# undone\n{original}"
+        for text in (f"{edited}[typo\n", undone, edited, undone, edited):
             node.config_path.write_text(text)
             node.process.send_signal(signal.SIGHUP)
-            await until(health, lambda pairs, text=text: is_reported(pairs) == (text == edited))
+            await until(health, lambda pairs, text=text: is_reported(pairs) == (text != undone))
+            assert (await health())["ready"] is True
 
         # `yakt apply`, the chart's probe and the manual's procedures ask this before they restart the node.
         said = await yakt("health", "--voter", "--server", str(node.line_address))
