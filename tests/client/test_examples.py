@@ -207,6 +207,18 @@ async def test_the_mirror_loads_the_state_again_if_the_log_no_longer_reaches_bac
 
 
 @pytest.mark.slow
+async def test_the_mirror_loads_the_state_again_if_its_offset_is_past_the_end(mirror: Mirror) -> None:
+    async with mirror.running():
+        await mirror.await_lists()
+    with closing(sqlite3.connect(mirror.directory / "mirror.db")) as db, db:
+        db.execute("UPDATE position SET since = 1000000")
+    await mirror.client.ask("TOPIC DELETE", "orders")
+
+    async with mirror.running():
+        await mirror.await_lists()
+
+
+@pytest.mark.slow
 def test_the_examples_pass_mypy_strict(tmp_path: Path) -> None:
     for number, program in enumerate(blocks("python")):
         (tmp_path / f"example{number}.py").write_text(program, encoding="utf-8")

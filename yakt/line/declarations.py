@@ -66,7 +66,9 @@ _CONNECTION = (
             Option(key="format", type=Choice(("kv", "json")), text="json: every reply line is a JSON object"),
         ),
         reply=("version", "node", "cluster", "server", "leader", "epoch", "format", "max_line"),
-        notes=("A node adds lineage=, which changes when a restore, a recovery or a new cluster starts another log.",),
+        notes=(
+            "The reply adds lineage=, which changes when a restore, a recovery or a new cluster starts another log.",
+        ),
         examples=(Example(line="HELLO 1 client=deploy format=json", text="replies are JSON objects"),),
     ),
     CommandSpec(

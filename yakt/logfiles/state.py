@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from yakt.batch import RecordBatch
 from yakt.errors import CodecError, HashMismatchError, ReplayError, StorageError
-from yakt.ids import Offset, OffsetAndEpoch
+from yakt.ids import ZERO_UUID, Offset, OffsetAndEpoch, Uuid
 from yakt.image import from_log
 from yakt.image.image import MetadataImage
 from yakt.image.old_images import OldImages
@@ -54,6 +54,11 @@ class StateOfFiles:
             return tuple(sorted(voter.id for voter in self.image.voters.voters))
         change, backup = self.store.leader_change, self.files.backup
         return tuple(sorted(change.voters if change else backup.voters if backup else self.files.stored_voters)) or None
+
+    def lineage_id(self) -> Uuid:
+        """The lineage that a node would take from these files. It is zero for a snapshot alone, which names none."""
+        change = self.store.leader_change
+        return self.files.stored_lineage_id or (ZERO_UUID if change is None else change.lineage_id)
 
 
 def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _share: None) -> StateOfFiles:

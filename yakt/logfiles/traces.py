@@ -12,6 +12,7 @@ import attrs
 
 from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import CodecError
+from yakt.ids import Uuid
 from yakt.logfiles.files import OpenFile, UnreadableError
 from yakt.storage import format as fmt
 from yakt.storage.scan import Damage, walk
@@ -123,3 +124,13 @@ def what_is_missing(traces: Sequence[Trace], base_offsets: Sequence[int], end_of
     if furthest is not None and furthest.offset > end_offset:
         return f"the end of the log is missing: {furthest.name} shows that it has reached offset {furthest.offset}"
     return "all .log files are missing" if traces and not base_offsets else None
+
+
+def stored_lineage_id(log_directory: Path) -> Uuid | None:
+    """The lineage in the data directory that holds this log; None if there is no such file, or it is damaged."""
+    if log_directory.name != fmt.LOG_DIRECTORY:
+        return None
+    try:
+        return fmt.parse_lineage(_small_file(log_directory.parent / fmt.LINEAGE))
+    except (OSError, CodecError):
+        return None

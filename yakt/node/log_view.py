@@ -18,7 +18,7 @@ from yakt import budget
 from yakt.controller.active import ActiveController
 from yakt.controller.crashes import CrashDetector
 from yakt.errors import RefusedError
-from yakt.ids import Instant, NodeId
+from yakt.ids import ZERO_UUID, Instant, NodeId, Uuid, format_uuid
 from yakt.image.access import Viewer
 from yakt.image.image import MetadataImage
 from yakt.logfiles.findings import FileFinding, doubts_about
@@ -219,6 +219,18 @@ class LogView(ABC):
         """What is wrong with the log, or with the way in which it is read."""
         return doubts_about(self.present.image)
 
+    @abstractmethod
+    def lineage_id(self) -> Uuid | None:
+        """The lineage of the log; zero if it has no name or that name is unknown, and None before the first record."""
+
+    def lineage_name(self) -> str | None:
+        """The name by which clients recognize the log that their offsets belong to; None while the log is empty."""
+        lineage_id = self.lineage_id()
+        if lineage_id is None:
+            return None
+        is_unnamed = lineage_id == ZERO_UUID  # as in every cluster that Kafka has bootstrapped
+        return self.settings.cluster_id if is_unnamed and self.settings.cluster_id else format_uuid(lineage_id)
+
     def status(self) -> Pairs:
         """The pairs of STATUS."""
         progress = self.progress()
@@ -235,6 +247,7 @@ class LogView(ABC):
             "voter": False,
             "log_start": self.store.start_offset,
             "version": self.version,
+            "lineage": self.lineage_name(),
             "skipped": self.present.image.skipped,
             "read_only": True,
             "source": self.name,

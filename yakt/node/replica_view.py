@@ -5,7 +5,7 @@ from functools import partial
 
 import attrs
 
-from yakt.ids import Instant, NodeId
+from yakt.ids import Instant, NodeId, Uuid
 from yakt.metadata.request import Confirmation, Options
 from yakt.node.log_view import LogView
 from yakt.node.replica.driver import Driver
@@ -47,6 +47,9 @@ class ReplicaView(LogView):
 
     def now(self) -> Instant:
         return self.driver.environment.now()
+
+    def lineage_id(self) -> Uuid | None:
+        return self.driver.core.standing.lineage_id
 
     def check_failure(self) -> None:
         if self.driver.failure is not None:

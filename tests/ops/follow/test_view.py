@@ -101,3 +101,10 @@ async def test_health_says_once_that_it_had_no_time_to_learn_about_the_voters(di
     nursery.start_soon(view.confirm, Options())
     await trio.sleep(0.01)
     assert (await show_health(view, as_voter=False)).pairs.get("codes") == ["quorum_unknown"]
+
+
+@pytest.mark.parametrize("round_trip_s", [0.01])
+async def test_a_follower_of_kafka_has_the_cluster_id_as_its_lineage(distant):
+    view, _ = distant
+    await trio.sleep(1)
+    assert view.status()["lineage"] == "c"

@@ -87,7 +87,6 @@ class ConnectionCommands:
     def _greeting(self, status: Result, reply_format: ReplyFormat) -> Reply:
         if isinstance(status, RefusedError):
             return status
-        # A server that only reads a log, such as `yakt follow`, has no lineage.
         lineage = {"lineage": status.pairs["lineage"]} if "lineage" in status.pairs else {}
         return Answer(
             {

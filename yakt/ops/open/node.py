@@ -11,7 +11,7 @@ import trio
 
 from yakt import __version__
 from yakt.config.settings import Config
-from yakt.ids import Epoch, NodeId, format_uuid
+from yakt.ids import Epoch, NodeId, Uuid, format_uuid
 from yakt.logfiles.files import as_text
 from yakt.logfiles.findings import FileFinding
 from yakt.logfiles.state import StateOfFiles
@@ -70,6 +70,9 @@ class FilesView(LogView):
 
     def voter_ids(self) -> tuple[int, ...] | None:
         return self.opened.voter_ids()
+
+    def lineage_id(self) -> Uuid:
+        return self.opened.lineage_id()
 
     def next_record(self, offset: int) -> int:
         return self.opened.store.next_record(offset)
