@@ -6,6 +6,7 @@ import trio
 import trio.testing
 
 from tests.kafka.harness import running_quorum
+from tests.logs import capture_logs
 from tests.node.client import make_client
 from tests.node.cluster import Cluster, parse
 from yakt.errors import RefusedError
@@ -174,3 +175,15 @@ async def test_a_busy_moment_does_not_end_a_watch(client, nursery, monkeypatch):
     heard = listen(nursery, client.service)
     await trio.sleep(2 * LONGEST_SILENCE_S)
     assert (refusals, heard.refusal) == ([], None)
+
+
+async def test_an_error_in_the_confirmation_ends_the_watches_but_not_the_node(client, nursery, monkeypatch):
+    async def fail(_view, _options):
+        raise OSError("injected")
+
+    with monkeypatch.context() as patch, capture_logs():
+        patch.setattr(LogView, "confirm", fail)
+        heard = listen(nursery, client.service)
+        await trio.sleep(LONGEST_SILENCE_S)
+    assert heard.refusal.retry
+    assert await events_of(client, nursery, "TOPIC CREATE t replication=1")

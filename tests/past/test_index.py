@@ -11,7 +11,7 @@ from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster
 from tests.past.writes import some_write
 from yakt.errors import RefusedError
-from yakt.image.describe import describe
+from yakt.image.describe import describe_event
 from yakt.image.from_log import load_image
 from yakt.image.image import MetadataImage
 from yakt.image.tables import Change
@@ -52,7 +52,7 @@ def plain_history(client: Client, subject: str) -> list[tuple[int, Pairs, str]]:
 
 
 def with_sender(change: Change, sender: Pairs) -> Pairs:
-    pairs = describe(change)
+    pairs = describe_event(change)
     return {**pairs, **{f"by_{key}" if key in pairs else key: value for key, value in sender.items()}}
 
 

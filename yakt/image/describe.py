@@ -95,7 +95,7 @@ def partition(row: PartitionRow) -> Pairs:
 
 
 def deleted_partition(topic_name: str, topic_id: Uuid, number: int) -> Pairs:
-    return {"topic": topic_name, "partition": number, "topic_id": format_uuid(topic_id), "deleted": True}
+    return {"topic": topic_name, "partition": number, "deleted": True, "topic_id": format_uuid(topic_id)}
 
 
 def config(key: ConfigKey, value: ConfigValue) -> Pairs:
@@ -199,7 +199,7 @@ def describe(change: Change) -> Pairs:
         case "broker":
             return {"id": key, "deleted": True} if row is None else broker(row)
         case "topic":
-            return {"name": key, "id": format_uuid(change.old.id), "deleted": True} if row is None else topic(row)
+            return {"name": key, "deleted": True, "id": format_uuid(change.old.id)} if row is None else topic(row)
         case "partition":
             if row is None or row.is_deleted:
                 known = change.old if row is None else row
