@@ -100,8 +100,9 @@ def yakt_quorum(
     demotes: bool = False,
     nodes: Sequence[int] = NODES,
     more: str = "",
+    release: str = "3.9",
 ) -> Iterator[Quorum]:
-    """Nodes with the default settings, at the levels of Kafka 3.9.
+    """Nodes with the default settings, at the levels of a release of Kafka.
 
     `for_crowds` adds HTTP and, with certificates, requires authentication.
     """
@@ -115,7 +116,7 @@ def yakt_quorum(
     commands = []
     for node in nodes:
         text = (
-            f'cluster = {{ id = "{CLUSTER_ID}", voters = [{voters}], release_version = "3.9" }}\n'
+            f'cluster = {{ id = "{CLUSTER_ID}", voters = [{voters}], release_version = "{release}" }}\n'
             f'node = {{ id = {node}, data = "{directory}/node{node}" }}\n'
             f'peer.listen = "127.0.0.1:{peer_ports[node - 1]}"\n'
             f'line.listen = "127.0.0.1:{line_ports[node - 1]}"\n'
