@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
+from tests.controller.building import build
 from tests.controller.cluster import Cluster
 from tests.controller.kafka_commands import WITH_ELR, partition, register
 from tests.controller.partition_changes import DIRS, ONLINE, PREFERRED, UNCLEAN, change, image_of, partition_of
 from yakt.controller.leader_election import ElectionType, PartitionTarget
-from yakt.controller.partition_change import build
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.entities import Entity

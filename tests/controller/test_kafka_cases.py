@@ -24,10 +24,10 @@ from typing import Any
 
 import pytest
 
+from tests.controller.building import build
 from tests.controller.cluster import Cluster, code_of
 from tests.controller.placement import Broker
 from yakt.controller.leader_election import ElectionType, PartitionTarget
-from yakt.controller.partition_change import build
 from yakt.controller.placement import Racks, UsableBrokers, place
 from yakt.errors import RefusedError
 from yakt.ids import Uuid

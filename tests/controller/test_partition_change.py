@@ -4,10 +4,11 @@ from typing import Any
 
 import pytest
 
+from tests.controller.building import build
 from tests.controller.cluster import SETTINGS
 from tests.controller.partition_changes import DIRS, ONLINE, PREFERRED, UNCLEAN, change, image_of, partition_of
 from yakt.controller.leader_election import ElectionType, PartitionTarget
-from yakt.controller.partition_change import PartitionChangeBuilder, build, default_directory
+from yakt.controller.partition_change import PartitionChangeBuilder, default_directory
 from yakt.ids import Uuid
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.metadata import records as r

@@ -26,7 +26,7 @@ async def test_thousands_of_elections_are_submitted_in_parts(
     submit_all = server.service.submit_all
 
     async def counted(asked: Sequence[Request], has_given_up=None) -> Sequence[Result]:
-        at_once.append(len(asked))
+        at_once.extend(len(request.command.commands) for request in asked)
         return await submit_all(asked)
 
     monkeypatch.setattr(server.service, "submit_all", counted)
@@ -48,9 +48,26 @@ async def test_a_leader_lost_during_elections_answers_not_controller(
 
     monkeypatch.setattr(server.service, "submit_all", deposed)
     client = await server.connect()
-    named = topics.ElectLeadersTopicPartitions("t", (0, 1, 2))
+    named = topics.ElectLeadersTopicPartitions("t", tuple(range(2500)))
     answer = await client.ask(apis.ELECT_LEADERS, 2, topics.ElectLeadersRequest(topic_partitions=(named,)))
     assert error_codes(answer) == {41}
+
+
+async def test_elections_that_are_all_refused_let_other_work_have_its_turn(server, monkeypatch):
+    driver = server.node.driver
+    turns = []
+    decide_queue = driver._deciding.decide_queue
+
+    def count_turn(active, now, now_ms, _has_time):
+        turns.append(now)
+        return decide_queue(active, now, now_ms, lambda: False)
+
+    monkeypatch.setattr(driver._deciding, "decide_queue", count_turn)
+    client = await server.connect()
+    named = topics.ElectLeadersTopicPartitions("none", tuple(range(5000)))
+    answer = await client.ask(apis.ELECT_LEADERS, 2, topics.ElectLeadersRequest(topic_partitions=(named,)))
+    assert error_codes(answer) == {0, 3}
+    assert len(turns) >= 5
 
 
 async def test_the_number_of_elections_is_limited(server: KafkaServer) -> None:

@@ -11,7 +11,7 @@ from tests.node.quorum.three_voters import ok, refused, start_new, three_voters
 from tests.support.polling import until
 from yakt.controller import record_writer, voters
 from yakt.errors import NotLeaderError
-from yakt.kafka import apis, dispatch
+from yakt.kafka import apis, partitions
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import topics
 from yakt.metadata import errors
@@ -258,7 +258,7 @@ def test_a_command_of_which_a_failover_keeps_only_the_first_part_does_not_say_th
 @pytest.mark.usefixtures("autojump_clock")
 async def test_a_kafka_request_whose_later_items_meet_no_leader_is_sent_to_the_next_controller(monkeypatch):
     """Kafka's protocol has no `applied=`. As with Kafka's controllers, NOT_CONTROLLER does not say what was applied."""
-    monkeypatch.setattr(dispatch, "OPERATIONS_AT_ONCE", 1)
+    monkeypatch.setattr(partitions, "ELECTIONS_TOGETHER", 1)
     async with running(1) as nodes:
         service = nodes.servers[1].service
         lines = [f"BROKER REGISTER {n} host=h port={n} alive=true" for n in (7, 8)] + ["TOPIC CREATE t partitions=0"]
@@ -266,8 +266,7 @@ async def test_a_kafka_request_whose_later_items_meet_no_leader_is_sent_to_the_n
         submit = service.submit_all
 
         async def resign_after_the_first(requests, _has_given_up):
-            has_elected = service.image.partitions.get((service.image.topics.get("t").id, 0)).leader == 7
-            return [NotLeaderError(None)] if has_elected else await submit(requests)
+            return [*await submit(requests[:1]), NotLeaderError(None)]
 
         monkeypatch.setattr(service, "submit_all", resign_after_the_first)
         client = await nodes.servers[1].connect()

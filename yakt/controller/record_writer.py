@@ -30,6 +30,12 @@ BATCH_OVERHEAD = 128
 OPERATION_SIZE_MAX = BATCH_SIZE_MAX - BATCH_OVERHEAD
 PART_SIZE_MAX = OPERATION_SIZE_MAX // 2
 """Bytes in one part of an operation that is split. The rest is room for the origin."""
+PART_RECORDS = 2000
+"""Records in one part of an operation that must be split anyway.
+
+A node applies a batch without a pause, which takes 30 ms for RECORDS_MAX partitions. Followers also replay a batch of
+this size directly, and not on a delta first.
+"""
 
 
 class RecordWriter:
@@ -127,10 +133,11 @@ class RecordWriter:
             encoded = encoded or [codec.encode(record, level) for record in records]
         except CodecError as exc:
             raise invalid_decision(exc) from exc
+        part_records = RECORDS_MAX if len(records) <= RECORDS_MAX else min(PART_RECORDS, RECORDS_MAX)
         start = size = 0
         for place, value in enumerate(encoded):
             size += len(value) + RECORD_OVERHEAD
-            if place > start and (size > PART_SIZE_MAX or place - start == RECORDS_MAX):
+            if place > start and (size > PART_SIZE_MAX or place - start == part_records):
                 yield records[start:place], encoded[start:place]
                 start, size = place, len(value) + RECORD_OVERHEAD
         if records:

@@ -14,6 +14,7 @@ sums in one integer, the second one shifted by OPTIONAL_SHIFT, so that a change 
 import struct
 from collections.abc import Callable
 from functools import lru_cache
+from itertools import chain
 
 import google_crc32c
 import msgspec
@@ -136,37 +137,69 @@ def hash_topic(_key: str, row: TopicRow, _part: str | None) -> int:
 
 
 @lru_cache(maxsize=256)
-def _partition_encoder(replica_count: int, isr_count: int) -> Callable[[PartitionRow], bytes]:
-    """Compile a function that encodes rows with lists of these lengths as PartitionRecords, with a single `pack`.
+def _partition_encoder(
+    replicas: int,
+    isr: int,
+    removing: int = 0,
+    adding: int = 0,
+    recovery: int = 0,
+    elr: int = 0,
+    last_known_elr: int = 0,
+) -> Callable[[PartitionRow], bytes]:
+    """Compile a function that encodes rows as PartitionRecords with a single `pack`.
 
-    The rows must have no reassignment, and need no tagged field. The function names each element of the lists, because
-    a call with `*row.replicas` and the like is much slower.
+    The rows must have lists of these lengths, and this recovery state. The function names each element of the lists,
+    because a call with `*row.replicas` and the like is much slower.
     """
-    if max(replica_count, isr_count) >= FEW:
-        return lambda row: encode(partition_record(row))
+    has_elr = elr or last_known_elr
+    if max(replicas, isr, removing, adding, elr, last_known_elr) >= FEW:
+        return lambda row: encode(partition_record(row), ELR_LEVEL if has_elr else METADATA_LEVEL)
 
-    def array(name: str, count: int) -> str:
-        return ", ".join([str(count + 1), *(f"row.{name}[{place}]" for place in range(count))])
+    def array(name: str, count: int, code: str = "i") -> list[tuple[str, object]]:
+        return [("B", count + 1), *((code, f"row.{name}[{place}]") for place in range(count))]
 
-    layout = struct.Struct(f">3s i 16s B{replica_count}i B{isr_count}i B B i i i B{'16s' * replica_count} x")
-    source = f"""def encode_row(row):
-    return pack(
-        {PARTITION_PREFIX!r}, row.partition, row.topic_id,
-        {array("replicas", replica_count)}, {array("isr", isr_count)}, {array("removing", 0)}, {array("adding", 0)},
-        row.leader, row.leader_epoch, row.partition_epoch, {array("directories", replica_count)},
-    )"""
+    # A tagged field is its tag, its size in bytes, and its value. One that has its default is left out.
+    tagged: list[list[tuple[str, object]]] = []
+    if recovery:
+        tagged.append([("B", 0), ("B", 1), ("b", recovery)])
+    if elr:
+        tagged.append([("B", 1), ("B", 1 + 4 * elr), *array("elr", elr)])
+    if last_known_elr:
+        tagged.append([("B", 2), ("B", 1 + 4 * last_known_elr), *array("last_known_elr", last_known_elr)])
+
+    # Each field is its code for `struct`, and the source of its value.
+    fields = [
+        ("3s", repr(ELR_PARTITION_PREFIX if has_elr else PARTITION_PREFIX)),
+        ("i", "row.partition"),
+        ("16s", "row.topic_id"),
+        *array("replicas", replicas),
+        *array("isr", isr),
+        *array("removing", removing),
+        *array("adding", adding),
+        ("i", "row.leader"),
+        ("i", "row.leader_epoch"),
+        ("i", "row.partition_epoch"),
+        *array("directories", replicas, "16s"),
+        ("B", len(tagged)),
+        *chain.from_iterable(tagged),
+    ]
+    layout = struct.Struct(">" + " ".join(code for code, _ in fields))
+    source = f"def encode_row(row):\n    return pack({', '.join(str(value) for _, value in fields)})"
     names: dict[str, Callable[..., bytes]] = {"pack": layout.pack}
     run_source(source, "generated encode_row", names)
     return names["encode_row"]
 
 
 def hash_partition(_key: object, row: PartitionRow, _part: str | None) -> int:
-    """Each change of a partition takes its hash twice, before and after; most rows can be packed in one call."""
-    if row.elr or row.last_known_elr:
-        return hash_record(partition_record(row), ELR_LEVEL)
-    if row.recovery or row.adding or row.removing:
-        return hash_record(partition_record(row))
-    return hash_value(_partition_encoder(len(row.replicas), len(row.isr))(row))
+    """Each change of a partition takes its hash twice, before and after, so a row is packed in one call."""
+    if row.elr or row.last_known_elr or row.recovery or row.adding or row.removing:
+        encoder = _partition_encoder(
+            len(row.replicas), len(row.isr), len(row.removing), len(row.adding), row.recovery, len(row.elr),
+            len(row.last_known_elr),
+        )  # fmt: skip
+    else:
+        encoder = _partition_encoder(len(row.replicas), len(row.isr))
+    return hash_value(encoder(row))
 
 
 def hashed_partition_value(record: PartitionRecord, value: bytes | None) -> bytes | None:

@@ -1,12 +1,14 @@
 """AlterPartitionReassignments, ListPartitionReassignments and ElectLeaders."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from yakt.errors import RefusedError
 from yakt.image.partition_table import LEADERLESS, NOT_PREFERRED, REASSIGNING
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.error_messages import ELECTIONS, REASSIGNMENTS
 from yakt.kafka.messages import topics as wire
-from yakt.kafka.plan import Plan, attempt, batch, error_of, message_of, refusal
+from yakt.kafka.plan import Plan, attempt, batch, error_of, outcome_of, refusal
 from yakt.kafka.request_context import RequestContext
 from yakt.metadata import commands
 from yakt.metadata.answers import Result
@@ -16,6 +18,8 @@ PREFERRED, UNCLEAN = 0, 1
 """Election types."""
 ELECTIONS_MAX = 25_000
 """Partitions that one ElectLeaders request may name."""
+ELECTIONS_TOGETHER = 1000
+"""Elections in one operation. The followers copy one while the leader decides the next."""
 
 
 def alter_partition_reassignments(request: wire.AlterPartitionReassignmentsRequest, context: RequestContext) -> Plan:
@@ -31,15 +35,14 @@ def alter_partition_reassignments(request: wire.AlterPartitionReassignmentsReque
     def respond(results: Sequence[Result]) -> wire.AlterPartitionReassignmentsResponse:
         remaining = iter(results)
 
-        def partition(number: int, result: Result) -> wire.ReassignablePartitionResponse:
-            return wire.ReassignablePartitionResponse(number, error_of(result), message_of(result, REASSIGNMENTS))
+        def partition(asked: wire.ReassignablePartition) -> wire.ReassignablePartitionResponse:
+            code, message = outcome_of(next(remaining), REASSIGNMENTS)
+            return wire.ReassignablePartitionResponse(asked.partition_index, code, message)
 
         return wire.AlterPartitionReassignmentsResponse(
             allow_replication_factor_change=request.allow_replication_factor_change,
             responses=tuple(
-                wire.ReassignableTopicResponse(
-                    topic.name, tuple(partition(asked.partition_index, next(remaining)) for asked in topic.partitions)
-                )
+                wire.ReassignableTopicResponse(topic.name, tuple(map(partition, topic.partitions)))
                 for topic in request.topics
             ),
         )
@@ -71,7 +74,7 @@ def _check_replication_factor(topic: str, partition: int, replicas: tuple[int, .
 
 
 def elect_leaders(request: wire.ElectLeadersRequest, context: RequestContext) -> Plan:
-    """Elects leaders for the partitions named, or for all. Every election is an operation of its own, as in Kafka."""
+    """Elects leaders for the partitions named, or for all. As in Kafka, the request is not atomic."""
     named = sum(len(topic.partitions) for topic in request.topic_partitions or ())
     is_known_type = request.election_type in (PREFERRED, UNCLEAN)
     if named > ELECTIONS_MAX:
@@ -80,19 +83,20 @@ def elect_leaders(request: wire.ElectLeadersRequest, context: RequestContext) ->
         return Plan([refused], lambda results: wire.ElectLeadersResponse(error_code=error_of(results[0])))
     partitions = list(_partitions_to_elect(request, context))
 
-    def item(topic: str, partition: int) -> commands.ElectLeader:
-        if not is_known_type:
-            raise refusal(ErrorCode.INVALID_REQUEST, f"Unknown election type {request.election_type}")
-        return commands.ElectLeader(topic, partition, unclean=request.election_type == UNCLEAN)
+    items: Sequence[commands.ElectLeader | RefusedError]
+    if is_known_type:
+        is_unclean = request.election_type == UNCLEAN
+        items = [commands.ElectLeader(topic, partition, unclean=is_unclean) for topic, partition in partitions]
+    else:
+        items = [refusal(ErrorCode.INVALID_REQUEST, f"Unknown election type {request.election_type}")] * len(partitions)
 
     def respond(results: Sequence[Result]) -> wire.ElectLeadersResponse:
-        topics: dict[str, list[wire.ElectLeadersPartitionResult]] = {}
+        topics: defaultdict[str, list[wire.ElectLeadersPartitionResult]] = defaultdict(list)
         for (topic, partition), result in zip(partitions, results, strict=True):
+            code, message = outcome_of(result, ELECTIONS)
             # Where no partitions were named, those that needed no election are not in the response.
-            if error_of(result) != ErrorCode.ELECTION_NOT_NEEDED or request.topic_partitions is not None:
-                topics.setdefault(topic, []).append(
-                    wire.ElectLeadersPartitionResult(partition, error_of(result), message_of(result, ELECTIONS))
-                )
+            if request.topic_partitions is not None or code != ErrorCode.ELECTION_NOT_NEEDED:
+                topics[topic].append(wire.ElectLeadersPartitionResult(partition, code, message))
         return wire.ElectLeadersResponse(
             error_code=ErrorCode.NONE if is_known_type else ErrorCode.INVALID_REQUEST,
             replica_election_results=tuple(
@@ -100,7 +104,7 @@ def elect_leaders(request: wire.ElectLeadersRequest, context: RequestContext) ->
             ),
         )
 
-    return Plan([attempt(item, *partition) for partition in partitions], respond, timeout_ms=request.timeout_ms)
+    return Plan(items, respond, timeout_ms=request.timeout_ms, combine=batch, combined_max=ELECTIONS_TOGETHER)
 
 
 def _partitions_to_elect(request: wire.ElectLeadersRequest, context: RequestContext) -> Iterator[tuple[str, int]]:

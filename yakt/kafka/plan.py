@@ -5,9 +5,10 @@ returns a `Plan`: a command or an error for each item, and the function that bui
 each item. The same function builds the response to a request that is refused as a whole.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import sys
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
-from itertools import repeat
+from itertools import chain, repeat
 from typing import Any, ParamSpec, TypeAlias, TypeVar
 
 import msgspec
@@ -52,6 +53,8 @@ class Plan(msgspec.Struct, frozen=True):
     respond: Callable[[Sequence[Result]], Any]
     timeout_ms: int = DEFAULT_TIMEOUT_MS
     combine: Combine | None = None
+    combined_max: int = sys.maxsize
+    """If the request need not be atomic: the most items in one command."""
     is_check: bool = False
     """Whether the commands are only validated (a dry run), so that nothing is written."""
     mutation_quota: MutationQuota = "none"
@@ -66,17 +69,15 @@ class Plan(msgspec.Struct, frozen=True):
         The commands are never forwarded to another node. Kafka's clients look for the active controller themselves.
         """
         commands = [item for item in self.items if not isinstance(item, RefusedError)]
-        if commands and self.combine is not None:
-            commands = [self.combine(tuple(commands))]
+        if self.combine is not None:
+            size = self.combined_max
+            commands = [self.combine(tuple(commands[start : start + size])) for start in range(0, len(commands), size)]
         options = _options(self.timeout_ms, self.is_check, self.mutation_quota)
         return [Request(command=command, origin=caller.origin, options=options) for command in commands]
 
     def response(self, results: Sequence[Result]) -> Any:
         """The response, from the results of `requests`."""
-        given: Iterator[Result] = iter(results)
-        if self.combine is not None and results:
-            [result] = results
-            given = iter(result.items) if isinstance(result, Answer) and result.items else repeat(result)
+        given = iter(results) if self.combine is None else chain.from_iterable(map(self._of_items, results))
         of_items, throttle_ms = [], 0
         for item in self.items:
             result = item if isinstance(item, RefusedError) else next(given)
@@ -88,6 +89,12 @@ class Plan(msgspec.Struct, frozen=True):
         if throttle_ms:  # a quota is used up: the client sends its next request after this time
             response = msgspec.structs.replace(response, throttle_time_ms=throttle_ms)
         return response
+
+    def _of_items(self, combined: Result) -> Iterable[Result]:
+        """The results of the items in a combined command. A refusal of that command is the result of each."""
+        return (
+            combined.items if isinstance(combined, Answer) and combined.items else repeat(combined, self.combined_max)
+        )
 
 
 @lru_cache(maxsize=64)
@@ -124,6 +131,11 @@ def error_of(result: Result) -> int:
 def message_of(result: Result, messages: Mapping[str, str] = NO_MESSAGES) -> str | None:
     """The message of an error in Kafka's words, None for an answer. `messages` are those of an API."""
     return kafka_message(result, messages) if isinstance(result, RefusedError) else None
+
+
+def outcome_of(result: Result, messages: Mapping[str, str] = NO_MESSAGES) -> tuple[int, str | None]:
+    """`error_of` and `message_of` in one call, for responses with thousands of results."""
+    return (code_of(result), kafka_message(result, messages)) if isinstance(result, RefusedError) else (0, None)
 
 
 def error_response(api: Api, plan: Plan | None, refused: RefusedError) -> Any:

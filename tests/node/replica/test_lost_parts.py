@@ -154,7 +154,7 @@ def test_the_records_that_a_follower_takes_for_one_operation_fit_into_one():
     change = PartitionChangeRecord(0, ZERO_UUID, isr=tuple(range(999)), leader=1, eligible_leader_replicas=(999,))
     size = len(codec.encode(change, 25)) + record_writer.RECORD_OVERHEAD
     assert request_groups.NEVER_SPLIT_RECORDS * size <= record_writer.PART_SIZE_MAX
-    assert request_groups.NEVER_SPLIT_RECORDS <= record_writer.RECORDS_MAX
+    assert request_groups.NEVER_SPLIT_RECORDS <= record_writer.PART_RECORDS
 
 
 @pytest.mark.parametrize(

@@ -154,7 +154,9 @@ def changed_partition(
     """The row after the record at `offset`."""
     replicas, directories, isr = old.replicas, old.directories, record.isr
     if record.replicas is not None or record.directories is not None:
-        replicas, directories = (shared[ids] for ids in _moved(old, record))
+        replicas, directories = _moved(old, record)
+        replicas = shared[replicas]
+        directories = shared[directories]
     # A record that names a leader starts a new leader epoch, even if the leader stays the same.
     is_leader_named = record.leader != r.NO_LEADER_CHANGE
     return PartitionRow(

@@ -24,6 +24,7 @@ from typing import TypeAlias
 
 from yakt.controller.active import ActiveController
 from yakt.ids import Instant
+from yakt.metadata.commands import Batch
 from yakt.node.errors import timed_out
 from yakt.node.replica.own_work_debt import OwnWorkDebt, pieces_owed_for
 from yakt.node.replica.request_groups import SPLIT_WRITES, RequestGroupState, WriteGroup
@@ -177,6 +178,8 @@ class Deciding:
                 # The result may rest on records that are not committed yet, so the answer waits for those.
                 ends.append(0)
                 group.wait_end = max(group.wait_end, decision.end_offset)
+                if type(request.command) is Batch and not has_time():  # It may have had a thousand refusals.
+                    stop_at = START_NO_COMMAND
 
         if group.state is not ANSWERED:
             # An end of 0 marks a command that wrote nothing, so no commit will prove that this node still leads.
