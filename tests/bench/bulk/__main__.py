@@ -10,6 +10,7 @@ import sys
 import tempfile
 import time
 from contextlib import ExitStack
+from itertools import product
 from pathlib import Path
 
 from tests.bench.bulk import report, steps
@@ -44,52 +45,75 @@ KAFKA_SETTINGS = {
 }
 
 
-def start_quorums(arguments, size, interval_s, stack):
-    def directory():
-        return Path(stack.enter_context(tempfile.TemporaryDirectory(dir=arguments.directory)))
+def new_directory(arguments, stack):
+    return Path(stack.enter_context(tempfile.TemporaryDirectory(dir=arguments.directory)))
 
+
+def start_yakt(arguments, interval_s, stack):
+    """By name, the quorums of YAKt."""
     trees = {"YAKt": SOURCES}
     if arguments.before:
-        trees["before"] = check_out(arguments.before, directory())
+        trees["before"] = check_out(arguments.before, new_directory(arguments, stack))
     more = YAKT_SETTINGS.format(interval_s=interval_s, never=NEVER)
-    quorums = {name: yakt_quorum(tree, directory(), None, release="4.3", more=more) for name, tree in trees.items()}
-    if not arguments.no_kafka:
-        settings = KAFKA_SETTINGS | {"leader.imbalance.check.interval.seconds": str(interval_s)}
-        heap = "3g" if size.partitions > 100_000 else "1g"
-        quorums["Kafka"] = kafka_quorum(directory(), None, heap, more=settings, release_version=())
-    return {name: Controllers(stack.enter_context(quorum), stack) for name, quorum in quorums.items()}
+    quorums = {
+        name: stack.enter_context(yakt_quorum(tree, new_directory(arguments, stack), None, release="4.3", more=more))
+        for name, tree in trees.items()
+    }
+    return {name: Controllers(quorum, stack) for name, quorum in quorums.items()}
 
 
-def warm_up(controllers, size, groups, seconds):
+def start_kafka(arguments, interval_s, stack):
+    """Kafka's quorum serves all sizes and placements, so that it has to warm up only once."""
+    settings = KAFKA_SETTINGS | {"leader.imbalance.check.interval.seconds": str(interval_s)}
+    heap = "3g" if "large" in arguments.sizes else "1g"
+    quorum = kafka_quorum(new_directory(arguments, stack), None, heap, more=settings, release_version=())
+    return Controllers(stack.enter_context(quorum), stack)
+
+
+def warm_up(kafka, groups, seconds):
+    size = SIZES["small"]
+    steps.set_up(kafka, size, steps.random_layouts(size))
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
-        share = report.compiler_share(steps.run_round(controllers, size, groups).results.values())
+        share = report.compiler_share(steps.run_round(kafka, size, groups).results.values())
         print(f"Kafka's compiler threads use {share:.1%} of its CPU time", file=sys.stderr, flush=True)
         if share < WARM_SHARE:
-            return
+            break
+    steps.tear_down(kafka)
 
 
-def measure(arguments, size, placement, groups):
+def measure(systems, size, placement, groups, round_count):
     """By system, its rounds. Raises AssertionError if the systems disagree."""
-    is_periodic = groups == [steps.PERIODIC]
-    with ExitStack() as stack:
-        systems = start_quorums(arguments, size, ELECTION_INTERVAL_S if is_periodic else DAY_S, stack)
-        layouts = steps.random_layouts(size) if placement == "random" else None
-        for controllers in systems.values():
-            layouts = steps.set_up(controllers, size, layouts)
-        if "Kafka" in systems:
-            warm_up(systems["Kafka"], size, groups, arguments.warm_up)
-        for name in systems.keys() - {"Kafka"}:
-            steps.run_round(systems[name], size, groups)
+    layouts = steps.random_layouts(size) if placement == "random" else None
+    for controllers in systems.values():
+        layouts = steps.set_up(controllers, size, layouts)
 
-        rounds = {name: [] for name in systems}
-        for _ in range(arguments.rounds):
-            for name, controllers in systems.items():
-                rounds[name].append(steps.run_round(controllers, size, groups))
-        report.check_agreement(
-            {name: done[-1].outcomes | steps.whole_state(systems[name].image) for name, done in rounds.items()}
-        )
-        return {name: [one.results for one in done] for name, done in rounds.items()}
+    # The first round is not counted. It shows whether each step changes the same things everywhere.
+    first = {name: steps.run_round(controllers, size, groups, compares=True) for name, controllers in systems.items()}
+    report.check_agreement({name: done.outcomes for name, done in first.items()})
+    rounds = {name: [] for name in systems}
+    for _ in range(round_count):
+        for name, controllers in systems.items():
+            rounds[name].append(steps.run_round(controllers, size, groups).results)
+    report.check_agreement({name: steps.whole_state(controllers.image) for name, controllers in systems.items()})
+    return rounds
+
+
+def print_tables(arguments, groups):
+    interval_s = ELECTION_INTERVAL_S if groups == [steps.PERIODIC] else DAY_S
+    with ExitStack() as kafka_stack:
+        kafka = {} if arguments.no_kafka else {"Kafka": start_kafka(arguments, interval_s, kafka_stack)}
+        if kafka and arguments.warm_up:
+            warm_up(kafka["Kafka"], groups, arguments.warm_up)
+
+        for size, placement in product(map(SIZES.get, arguments.sizes), arguments.placements):
+            with ExitStack() as stack:
+                systems = start_yakt(arguments, interval_s, stack) | kafka
+                rounds = measure(systems, size, placement, groups, arguments.rounds)
+            print(f"\n{size.brokers} brokers, {size.partitions:,} partitions, placement: {placement}\n")
+            print(*report.table(rounds), "", "All quorums have reached the same state.", sep="\n", flush=True)
+            if kafka:
+                steps.tear_down(kafka["Kafka"])
 
 
 def main(words=None):
@@ -99,21 +123,17 @@ def main(words=None):
     parser.add_argument("--placements", nargs="+", choices=PLACEMENTS, default=PLACEMENTS)
     parser.add_argument("--steps", nargs="+", choices=all_groups, default=all_groups, help="groups of steps")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--warm-up", type=float, default=300, metavar="SECONDS", help="the longest warm-up of Kafka")
+    parser.add_argument("--warm-up", type=float, default=600, metavar="SECONDS", help="the longest warm-up of Kafka")
     parser.add_argument("--before", metavar="COMMIT", help="measure this commit too")
     parser.add_argument("--no-kafka", action="store_true")
     parser.add_argument("--directory", help="for the data; it should be on a real disk")
     arguments = parser.parse_args(words)
 
     asked = [group for group in arguments.steps if group != steps.PERIODIC]
-    runs = [groups for groups in (asked, [steps.PERIODIC] * (steps.PERIODIC in arguments.steps)) if groups]
-    for size in map(SIZES.get, arguments.sizes):
-        for placement in arguments.placements:
-            print(f"\n{size.brokers} brokers, {size.partitions:,} partitions, placement: {placement}\n", flush=True)
-            for number, groups in enumerate(runs):
-                lines = report.table(measure(arguments, size, placement, groups))
-                print(*lines[2 if number else 0 :], sep="\n", flush=True)
-            print("\nAll quorums have reached the same state.", flush=True)
+    if asked:
+        print_tables(arguments, asked)
+    if steps.PERIODIC in arguments.steps:
+        print_tables(arguments, [steps.PERIODIC])
 
 
 if __name__ == "__main__":

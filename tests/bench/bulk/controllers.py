@@ -62,11 +62,11 @@ class Frame(NamedTuple):
 
 def error_codes(message):
     """All error codes in a response, at any depth."""
-    if isinstance(message, tuple):
-        return {code for part in message for code in error_codes(part)}
-    if not isinstance(message, msgspec.Struct):
-        return set()
-    return {getattr(message, "error_code", 0)} | error_codes(msgspec.structs.astuple(message))
+    codes = {getattr(message, "error_code", 0)}
+    for field in msgspec.structs.astuple(message):
+        if type(field) is tuple and field and isinstance(field[0], msgspec.Struct):
+            codes.update(*map(error_codes, field))
+    return codes
 
 
 def directories_of(broker):
@@ -125,7 +125,7 @@ class Controllers:
     def register(self, broker):
         """Register a broker, which stays fenced."""
         if broker in self.epochs:  # Kafka would refuse a new process until the old one's session has ended.
-            self.run({None: [Frame.of(apis.UNREGISTER_BROKER, brokers.UnregisterBrokerRequest(broker))]})
+            self.unregister(broker)
         incarnation = b"incarnation" + next(self._incarnations).to_bytes(5)
         listeners = (brokers.BrokerRegistrationListener("PLAINTEXT", "127.0.0.1", 1),)
         request = brokers.BrokerRegistrationRequest(
@@ -138,6 +138,11 @@ class Controllers:
 
         self.epochs[broker] = eventually(register, within_s=20).broker_epoch
         self.fenced.add(broker)
+
+    def unregister(self, broker):
+        self.run({None: [Frame.of(apis.UNREGISTER_BROKER, brokers.UnregisterBrokerRequest(broker))]})
+        del self.epochs[broker]
+        self.fenced.discard(broker)
 
     def heartbeat(self, broker, **wishes):
         """The heartbeat of a broker that has applied the whole log."""

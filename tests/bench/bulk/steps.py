@@ -68,6 +68,14 @@ def set_up(controllers, size, layouts):
     return {topic.name: [row.replicas for row in image.partitions_of(topic)] for topic in image.topics.rows()}
 
 
+def tear_down(controllers):
+    """Delete all topics, and unregister all brokers."""
+    names = [topic.name for topic in controllers.image.topics.rows()]
+    controllers.run({None: [requests.delete_topics(some) for some in requests.chunks(names, CREATED_TOGETHER)]})
+    for broker in list(controllers.epochs):
+        controllers.unregister(broker)
+
+
 def comparable(change):
     """What all quorums must agree on after a change: no ids and epochs, and no order within the ISR."""
     row = change.row
@@ -99,9 +107,10 @@ class Round:
 
     controllers: Controllers
     size: Size
+    compares: bool
     results: dict = attrs.Factory(dict)
     outcomes: dict = attrs.Factory(dict)
-    """A digest of what each step has changed."""
+    """If the round `compares`: a digest of what each step has changed."""
 
     def measure(self, name, frames, count, records=None, *, is_comparable=True):
         """`frames` are by sender, or a list for a single one."""
@@ -110,7 +119,8 @@ class Round:
 
     def _note(self, name, measured, changes, *, is_comparable=True):
         self.results[name] = measured
-        self.outcomes[name] = hash(frozenset(map(comparable, changes))) if is_comparable else measured.count
+        if self.compares:
+            self.outcomes[name] = hash(frozenset(map(comparable, changes))) if is_comparable else measured.count
 
     def run(self, frames, records=0):
         self.controllers.run(frames if isinstance(frames, dict) else {None: frames}, records)
@@ -250,8 +260,8 @@ GROUPS = (
 PERIODIC = "periodic_election"
 
 
-def run_round(controllers, size, groups):
-    done = Round(controllers, size)
+def run_round(controllers, size, groups, *, compares=False):
+    done = Round(controllers, size, compares)
     for group in groups:
         controllers.send_heartbeats()
         getattr(done, group)()
