@@ -29,6 +29,7 @@ from yakt.metadata.directories import LOST
 from yakt.metadata.entities import Entity
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION
 from yakt.metadata.policies import TopicPolicy
+from yakt.metadata.rows import TOPIC_CONFIG
 
 FIRST, LAST = map(int, os.environ.get("YAKT_TEST_SEEDS", "1-12").split("-"))
 BROKERS = (11, 12, 13, 14, 15)
@@ -55,7 +56,8 @@ def draw_partitions(image, random, selects=lambda row: True):
     drawn = random.sample(rows, random.randint(len(rows) // 2, len(rows)))
     for row in drawn[: random.choice((0, 0, 3))]:
         strange = (row, row, replace(row, partition=99), replace(row, topic="unknown", topic_id=b"u" * 16))
-        drawn.insert(random.randint(0, len(drawn)), random.choice(strange))
+        place = random.choice((drawn.index(row), random.randint(0, len(drawn))))
+        drawn.insert(place, random.choice(strange))
     return drawn
 
 
@@ -135,6 +137,18 @@ def quotas(image, random):
 
     items = list(map(item, random.sample("abcdefghijkl", 9)))
     return Bulk(apis.ALTER_CLIENT_QUOTAS, items, lambda items: configs.AlterClientQuotasRequest(tuple(items)))
+
+
+def topic_configs(image, random):
+    def item(topic):
+        key = random.choice(("retention.ms", "retention.ms", "unknown.key", "min.insync.replicas"))
+        change = configs.IncrementalAlterConfig(key, random.choice((0, 0, 1)), random.choice(("1", "2", "x")))
+        return configs.IncrementalAlterConfigsResource(TOPIC_CONFIG, topic, (change,))
+
+    items = list(map(item, random.sample((*TOPICS, "unknown"), 4)))
+    return Bulk(
+        apis.INCREMENTAL_ALTER_CONFIGS, items, lambda items: configs.IncrementalAlterConfigsRequest(tuple(items))
+    )
 
 
 def results_in(message):
@@ -224,10 +238,11 @@ def new_cluster(seed):
 
 @pytest.fixture(autouse=True)
 def small_pieces(monkeypatch):
-    for module, name in ((batches, "RUN_MAX"), (active, "RUN_MAX"), (partitions, "PIECE_PARTITIONS")):
+    for module, name in ((batches, "RUN_MAX"), (active, "RUN_MAX"), (partitions, "DECIDED_TOGETHER")):
         monkeypatch.setattr(module, name, 3)
     monkeypatch.setattr(kafka_partitions, "ELECTIONS_TOGETHER", 7)
     monkeypatch.setattr(record_writer, "PIECE_CHANGES", 5)
+    monkeypatch.setattr(record_writer, "PART_RECORDS", 4)
 
 
 def run(seed):
@@ -242,7 +257,7 @@ def run(seed):
             cluster.commit()
             assert not isinstance(outcome.result, RefusedError) or outcome.result.code != record_writer.FAULT
 
-        draw = random.choice((elections, elections, reassignments, isr_changes, isr_changes, directories, quotas))
+        draw = random.choice((*(elections, isr_changes) * 2, reassignments, directories, quotas, topic_configs))
         bulk = draw(whole.image, random)
         if not bulk.items:
             continue

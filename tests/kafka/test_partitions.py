@@ -66,7 +66,7 @@ async def test_elections_that_are_all_refused_let_other_work_have_its_turn(serve
     client = await server.connect()
     named = topics.ElectLeadersTopicPartitions("none", tuple(range(5000)))
     answer = await client.ask(apis.ELECT_LEADERS, 2, topics.ElectLeadersRequest(topic_partitions=(named,)))
-    assert error_codes(answer) == {0, 3}
+    assert error_codes(answer) == {3}
     assert len(turns) >= 5
 
 

@@ -9,8 +9,7 @@ from yakt.controller import active, partition_change, record_writer
 from yakt.controller.delta import MetadataDelta
 from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.ids import Offset
-from yakt.image.replay import deletions
-from yakt.image.tables import Table
+from yakt.image.replay import deletions, topics
 from yakt.metadata.records import Record
 from yakt.node.replica import deciding, loader
 
@@ -109,7 +108,7 @@ def test_no_node_works_out_all_partitions_of_a_broker_or_topic_in_one_turn(
     cluster.run(1)
     monkeypatch.setattr(active, "PIECE_RECORDS", 50)
     monkeypatch.setattr(record_writer, "PIECE_CHANGES", 100)
-    monkeypatch.setattr(partition_change, "PIECE_PARTITIONS", 100)
+    monkeypatch.setattr(partition_change, "DECIDED_TOGETHER", 100)
     monkeypatch.setattr(deletions, "PIECE_PARTITIONS", 100)
     monkeypatch.setattr(loader, "PIECE_RECORDS", 100)
     work = [0]  # in each turn of any node
@@ -121,7 +120,7 @@ def test_no_node_works_out_all_partitions_of_a_broker_or_topic_in_one_turn(
 
         return count
 
-    monkeypatch.setattr(Table, "change", counted(Table.change))
+    monkeypatch.setattr(topics, "Change", counted(topics.Change))
     monkeypatch.setattr(PartitionChangeBuilder, "build", counted(PartitionChangeBuilder.build))
     for node in cluster.up():
         node.driver.on_turn = lambda: work.append(0)

@@ -17,6 +17,8 @@ from yakt.metadata.rows import PartitionKey
 
 PIECE_PARTITIONS = 1000
 """Partitions changed in one piece, which takes some 10 ms."""
+DECIDED_TOGETHER = 500
+"""Partitions of one command that are decided before other work gets its turn: some 3 ms."""
 LOOKUP_MAX = 5000
 """If a broker has more partitions, even the search for those in which it is in sync is done in pieces."""
 UNKNOWN_OFFSET = 2**63

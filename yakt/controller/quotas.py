@@ -1,6 +1,7 @@
 """Decides about client quotas (KIP-546)."""
 
 import ipaddress
+from itertools import starmap
 
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.errors import RefusedError
@@ -28,7 +29,7 @@ def alter(state: State, command: AlterQuota, context: DecisionContext) -> Decisi
     """AlterClientQuotas of one entity. The last change of a key wins, and values that do not change are not written."""
     _check_entity(command.entity)
     keys = _keys_for(command.entity)
-    entity = tuple(EntityData(kind, name) for kind, name in sorted(command.entity))  # in the order of Kafka's snapshots
+    entity = tuple(starmap(EntityData, sorted(command.entity)))  # in the order of Kafka's snapshots
     named = quota_entity(command.entity)
     records: list[Record] = []
     for key, value in {change.key: change.value for change in command.changes}.items():
@@ -85,7 +86,7 @@ def changed_offset(state: State, entity: EntityParts) -> int | None:
 
 
 def _keys_for(entity: EntityParts) -> tuple[str, ...]:
-    return IP_KEYS if any(kind == IP for kind, _ in entity) else CLIENT_KEYS
+    return IP_KEYS if IP in dict(entity) else CLIENT_KEYS
 
 
 def _unknown_key(key: str, keys: tuple[str, ...]) -> RefusedError:
@@ -97,10 +98,10 @@ def _unknown_key(key: str, keys: tuple[str, ...]) -> RefusedError:
 
 
 def _check_entity(entity: EntityParts) -> None:
-    kinds = [kind for kind, _ in entity]
+    kinds = dict(entity)
     if not kinds:
         raise errors.invalid_request("Invalid empty client quota entity")
-    if len(set(kinds)) != len(kinds):
+    if len(kinds) != len(entity):
         raise errors.invalid_request("the entity has two parts of the same type")
     for kind, name in entity:
         if kind not in KINDS:

@@ -4,7 +4,9 @@ An operation's records are replayed on the delta before they count. A record tha
 the decision, and must not reach the log.
 """
 
+from bisect import bisect_right
 from collections.abc import Generator, Iterable, Iterator, Sequence
+from itertools import accumulate
 
 from yakt.batch import BATCH_SIZE_MAX
 from yakt.controller.decision import NO_OPERATION, DecisionContext, QuorumRecords
@@ -22,16 +24,16 @@ FAULT = "UNKNOWN_SERVER_ERROR"
 """The error code of a refusal that is caused by a bug in YAKt."""
 RECORDS_MAX = 10_000
 """Records in one operation, and in one batch. The empty transactions of `replay_bugs` do not count."""
-PIECE_CHANGES = 2500
-"""Rows that a large operation changes before other work gets its turn: some 10 ms."""
+PIECE_CHANGES = 500
+"""Rows that a large operation changes before other work gets its turn: some 3 ms. A heartbeat meets several pieces."""
 RECORD_OVERHEAD = 24
 """An upper limit for the bytes that a batch adds to each record."""
 BATCH_OVERHEAD = 128
 OPERATION_SIZE_MAX = BATCH_SIZE_MAX - BATCH_OVERHEAD
 PART_SIZE_MAX = OPERATION_SIZE_MAX // 2
 """Bytes in one part of an operation that is split. The rest is room for the origin."""
-PART_RECORDS = 2000
-"""Records in one part of an operation that must be split anyway.
+PART_RECORDS = 1000
+"""Records in one part of an operation that is split. Forwarding relies on this number (`NEVER_SPLIT_RECORDS`).
 
 A node applies a batch without a pause, which takes 30 ms for RECORDS_MAX partitions. Followers also replay a batch of
 this size directly, and not on a delta first.
@@ -74,8 +76,7 @@ class RecordWriter:
             tagged, untagged = self._encode_first(records[0], origin)
             values, size = [tagged], len(tagged) + RECORD_OVERHEAD
             if count > 1:
-                level = self._delta.metadata_version
-                values += encoded[1:] or [codec.encode(record, level) for record in records[1:]]
+                values += encoded[1:] or codec.encode_all(records[1:], self._delta.metadata_version)
                 size = sum(map(len, values)) + RECORD_OVERHEAD * count
             if size > OPERATION_SIZE_MAX:
                 raise errors.policy_violation(f"the operation has {size} bytes, at most {BATCH_SIZE_MAX} are allowed")
@@ -125,23 +126,23 @@ class RecordWriter:
             self.end_batch()
 
     def split(
-        self, records: Sequence[Record], encoded: Sequence[bytes] = ()
+        self, records: Sequence[Record], encoded: Sequence[bytes] = (), *, is_brokers: bool = False
     ) -> Iterator[tuple[Sequence[Record], Sequence[bytes]]]:
-        """The records with their values, in parts that one operation can hold. Raises RefusedError."""
+        """The records with their values, in parts that one operation can hold. Raises RefusedError.
+
+        A user's command stays whole if it can. A broker repeats its request after a failover, so that is split sooner.
+        """
         try:
-            level = self._delta.metadata_version
-            encoded = encoded or [codec.encode(record, level) for record in records]
+            encoded = encoded or codec.encode_all(records, self._delta.metadata_version)
         except CodecError as exc:
             raise invalid_decision(exc) from exc
-        part_records = RECORDS_MAX if len(records) <= RECORDS_MAX else min(PART_RECORDS, RECORDS_MAX)
-        start = size = 0
-        for place, value in enumerate(encoded):
-            size += len(value) + RECORD_OVERHEAD
-            if place > start and (size > PART_SIZE_MAX or place - start == part_records):
-                yield records[start:place], encoded[start:place]
-                start, size = place, len(value) + RECORD_OVERHEAD
-        if records:
-            yield records[start:], encoded[start:]
+        stays_whole = len(records) <= RECORDS_MAX and not is_brokers
+        part_records = RECORDS_MAX if stays_whole else min(PART_RECORDS, RECORDS_MAX)
+        start = 0
+        while start < len(records):
+            end = start + _count_fitting(encoded[start : start + part_records])
+            yield records[start:end], encoded[start:end]
+            start = end
 
     def write_own(self, records: list[Record], reason: str) -> None:
         """Write records of the controller's own work, split into several operations if they exceed the limits
@@ -181,7 +182,7 @@ class RecordWriter:
                     yield
                     continue
                 for piece in divide_deletions(delta, context.next_offset, part):
-                    encoded = [codec.encode(record, level) for record in part[piece]]
+                    encoded = codec.encode_all(part[piece], level)
                     # Only new topics depend on where an operation starts, and those operations are never split.
                     delta.replay(context.next_offset, part[piece], encoded, is_continued=bool(records))
                     context.next_offset += len(encoded)
@@ -196,6 +197,14 @@ class RecordWriter:
         finally:
             context.next_offset, context.operation_offset = base_offset, NO_OPERATION
         return records, values
+
+
+def _count_fitting(values: Sequence[bytes]) -> int:
+    """How many of the first values fit into PART_SIZE_MAX bytes, but at least one."""
+    if sum(map(len, values)) + RECORD_OVERHEAD * len(values) <= PART_SIZE_MAX:
+        return len(values)
+    sizes = list(accumulate(len(value) + RECORD_OVERHEAD for value in values))
+    return max(bisect_right(sizes, PART_SIZE_MAX), 1)
 
 
 def too_many_records(count: int) -> RefusedError:

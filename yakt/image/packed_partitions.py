@@ -108,7 +108,7 @@ class PackedPartitions(PartitionTable):
         by_topic = [counts.under_replicated, counts.leaderless, counts.catching_up, counts.moving, counts.deleted]
         return [rows.topics, rows.shapes, rows.shape_numbers, *by_topic]
 
-    def _indexed(self, changes: Iterable[Change]) -> Iterator[Change]:
+    def _indexed(self, changes: Iterable[Change], left: list[int]) -> Iterator[Change]:
         counts, held = self.counts, self._held
         for change in changes:
             yield change

@@ -97,16 +97,7 @@ class PartitionCounts:
             if row.leader != replicas[0]:
                 self.not_preferred += 1
         if len(row.isr) < len(replicas):
-            self.under_replicated.setdefault(row.topic_id, {})[row.partition] = row
-            if row.adding and not row.is_under_replicated:
-                self.catching_up.setdefault(row.topic_id, {})[row.partition] = row
-            else:
-                self.total_under_replicated += 1
-            for broker_id in replicas:
-                if broker_id not in row.isr:
-                    self.out_of_sync[broker_id] += 1
-                    if broker_id in row.adding:
-                        self.being_added[broker_id] += 1
+            self._add_short_isr(row)
         if row.adding or row.removing:
             self.moving.setdefault(row.topic_id, {})[row.partition] = row
             self.reassigning += 1
@@ -127,19 +118,44 @@ class PartitionCounts:
             if row.leader != replicas[0]:
                 self.not_preferred -= 1
         if len(row.isr) < len(replicas):
-            _discard(self.under_replicated, row)
-            if row.adding and not row.is_under_replicated:
-                _discard(self.catching_up, row)
-            else:
-                self.total_under_replicated -= 1
-            for broker_id in replicas:
-                if broker_id not in row.isr:
-                    _decrement(self.out_of_sync, broker_id)
-                    if broker_id in row.adding:
-                        _decrement(self.being_added, broker_id)
+            self._subtract_short_isr(row)
         if row.adding or row.removing:
             _discard(self.moving, row)
             self.reassigning -= 1
+
+    def change_isr(self, old: PartitionRow, row: PartitionRow) -> None:
+        """`subtract` and `add` for a partition that keeps its live leader and its replicas, and is not being moved."""
+        size = len(row.replicas)
+        if len(old.isr) < size:
+            self._subtract_short_isr(old)
+        if len(row.isr) < size:
+            self._add_short_isr(row)
+
+    def _add_short_isr(self, row: PartitionRow) -> None:
+        self.under_replicated.setdefault(row.topic_id, {})[row.partition] = row
+        if row.adding and not row.is_under_replicated:
+            self.catching_up.setdefault(row.topic_id, {})[row.partition] = row
+        else:
+            self.total_under_replicated += 1
+        isr = row.isr
+        for broker_id in row.replicas:
+            if broker_id not in isr:
+                self.out_of_sync[broker_id] += 1
+                if broker_id in row.adding:
+                    self.being_added[broker_id] += 1
+
+    def _subtract_short_isr(self, row: PartitionRow) -> None:
+        _discard(self.under_replicated, row)
+        if row.adding and not row.is_under_replicated:
+            _discard(self.catching_up, row)
+        else:
+            self.total_under_replicated -= 1
+        isr = row.isr
+        for broker_id in row.replicas:
+            if broker_id not in isr:
+                _decrement(self.out_of_sync, broker_id)
+                if broker_id in row.adding:
+                    _decrement(self.being_added, broker_id)
 
 
 def _discard(by_topic: dict[Uuid, dict[int, PartitionRow]], row: PartitionRow) -> None:

@@ -1,6 +1,6 @@
 """The table of client quotas, with an index by user, client id and address."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from yakt.image.key_index import KeyIndex
 from yakt.image.tables import Change, Journal, RowHash, Table
@@ -18,8 +18,12 @@ class QuotaTable(Table[QuotaKey, QuotaRow]):
         self._by_part = KeyIndex[tuple[str, str]]()
 
     def apply(self, changes: Iterable[Change]) -> None:
+        super().apply(self._indexed(changes))
+
+    def _indexed(self, changes: Iterable[Change]) -> Iterator[Change]:
+        """Pass on each change, and update the index once it is carried out."""
         for change in changes:
-            super().apply((change,))
+            yield change
             for part in set(change.key[0]):
                 if change.old is not None:
                     self._by_part.remove(part, change.key)

@@ -14,7 +14,7 @@ TRIMMED_KEPT_MS = 600_000
 
 
 class RecentChanges:
-    """All changes at `start_offset` and above. Older ones are dropped, a quarter of the list at a time."""
+    """All changes at `start_offset` and above. Older ones are dropped, a 32nd of the list at a time: some 2 ms."""
 
     __slots__ = ("_trimmed_at_ms", "_trimmed_end", "_weight", "changes", "recording", "start_offset")
 
@@ -35,7 +35,7 @@ class RecentChanges:
         for change in changes:
             self._weight += change.weight
         while len(self.changes) > CHANGES_MAX or self._weight > WEIGHT_MAX:
-            self._drop(max(1, len(self.changes) // 4))
+            self._drop(max(1, len(self.changes) // 32))
 
     def note_log_start(self, log_start: int, now_ms: int) -> None:
         """Drop the changes that the log has not had for TRIMMED_KEPT_MS. To be called regularly."""

@@ -15,6 +15,7 @@ import struct
 from collections.abc import Callable
 from functools import lru_cache
 from itertools import chain
+from typing import Any
 
 import google_crc32c
 import msgspec
@@ -137,7 +138,7 @@ def hash_topic(_key: str, row: TopicRow, _part: str | None) -> int:
 
 
 @lru_cache(maxsize=256)
-def _partition_encoder(
+def _partition_hasher(
     replicas: int,
     isr: int,
     removing: int = 0,
@@ -145,18 +146,23 @@ def _partition_encoder(
     recovery: int = 0,
     elr: int = 0,
     last_known_elr: int = 0,
-) -> Callable[[PartitionRow], bytes]:
-    """Compile a function that encodes rows as PartitionRecords with a single `pack`.
+) -> Callable[[PartitionRow], int]:
+    """Compile a function that hashes rows, which it encodes as PartitionRecords with a single `pack`.
 
     The rows must have lists of these lengths, and this recovery state. The function names each element of the lists,
     because a call with `*row.replicas` and the like is much slower.
     """
     has_elr = elr or last_known_elr
     if max(replicas, isr, removing, adding, elr, last_known_elr) >= FEW:
-        return lambda row: encode(partition_record(row), ELR_LEVEL if has_elr else METADATA_LEVEL)
+        return lambda row: hash_record(partition_record(row), ELR_LEVEL if has_elr else METADATA_LEVEL)
+
+    lines = ["def hash_row(row):"]
 
     def array(name: str, count: int, code: str = "i") -> list[tuple[str, object]]:
-        return [("B", count + 1), *((code, f"row.{name}[{place}]") for place in range(count))]
+        elements = [f"{name}{place}" for place in range(count)]
+        if elements:
+            lines.append(f"{', '.join(elements)}, = row.{name}")
+        return [("B", count + 1), *((code, element) for element in elements)]
 
     # A tagged field is its tag, its size in bytes, and its value. One that has its default is left out.
     tagged: list[list[tuple[str, object]]] = []
@@ -184,22 +190,20 @@ def _partition_encoder(
         *chain.from_iterable(tagged),
     ]
     layout = struct.Struct(">" + " ".join(code for code, _ in fields))
-    source = f"def encode_row(row):\n    return pack({', '.join(str(value) for _, value in fields)})"
-    names: dict[str, Callable[..., bytes]] = {"pack": layout.pack}
-    run_source(source, "generated encode_row", names)
-    return names["encode_row"]
+    lines.append(f"return hash_value(pack({', '.join(str(value) for _, value in fields)}))")
+    names: dict[str, Callable[..., Any]] = {"pack": layout.pack, "hash_value": hash_value}
+    run_source("\n    ".join(lines), "generated hash_row", names)
+    return names["hash_row"]
 
 
-def hash_partition(_key: object, row: PartitionRow, _part: str | None) -> int:
+def hash_partition(_key: object, row: PartitionRow, _part: str | None = None) -> int:
     """Each change of a partition takes its hash twice, before and after, so a row is packed in one call."""
     if row.elr or row.last_known_elr or row.recovery or row.adding or row.removing:
-        encoder = _partition_encoder(
+        return _partition_hasher(
             len(row.replicas), len(row.isr), len(row.removing), len(row.adding), row.recovery, len(row.elr),
             len(row.last_known_elr),
-        )  # fmt: skip
-    else:
-        encoder = _partition_encoder(len(row.replicas), len(row.isr))
-    return hash_value(encoder(row))
+        )(row)  # fmt: skip
+    return _partition_hasher(len(row.replicas), len(row.isr))(row)
 
 
 def hashed_partition_value(record: PartitionRecord, value: bytes | None) -> bytes | None:

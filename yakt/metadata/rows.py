@@ -4,6 +4,7 @@ That offset is exact for changes that the log still holds. Rows loaded from a sn
 record that the snapshot covers.
 """
 
+from collections.abc import Iterable
 from typing import Generic, TypeAlias, TypeVar
 from urllib.parse import quote, unquote
 
@@ -328,9 +329,9 @@ QuotaKey: TypeAlias = tuple[QuotaEntity, str]
 """An entity, and the name of one of its quotas."""
 
 
-def quota_entity(parts: tuple[tuple[str, str | None], ...]) -> QuotaEntity:
+def quota_entity(parts: Iterable[tuple[str, str | None]]) -> QuotaEntity:
     """Convert a command's entity, in which None names the default, to its form in a quota key."""
-    return tuple(sorted((kind, DEFAULT_ENTITY if name is None else name) for kind, name in parts))
+    return tuple(sorted([(kind, DEFAULT_ENTITY if name is None else name) for kind, name in parts]))
 
 
 def quota_name(key: QuotaKey) -> str:

@@ -8,9 +8,9 @@ import trio
 from yakt import budget
 from yakt.past.history import Present
 
-THRESHOLDS = (50_000, 2, 100_000)
+THRESHOLDS = (2000, 75, 100_000)
 """The garbage collector's thresholds. Tables reach the oldest generation while they are small, and that generation is
-rarely collected.
+rarely collected. With a first threshold of 50,000, one collection during a bulk request took 50 ms instead of 4 ms.
 """
 FREE_S = 1.0
 """How often a node looks for images that nobody uses any more."""

@@ -236,11 +236,13 @@ class _ReaderSource(FunctionSource):
             self.line(f"{local} = unpack_from('>%d{kind.of.code}' % {size}, data, p)")
             self.line(f"p += {size} * {kind.of.size}")
         else:
-            read = self.name("read", _reader_of(kind.of, self.version, self.flexible, self.element_limit))
             self.line(f"{local} = []")
             self.line(f"for _ in range({size}):")
-            self.line(f"    element, p = {read}(data, p, end)")
-            self.line(f"    {local}.append(element)")
+            self.indent += 1
+            element = self.value(kind.of)
+            self.flush()
+            self.line(f"{local}.append({element})")
+            self.indent -= 1
             self.line(f"{local} = tuple({local})")
         self.indent -= kind.nullable + self.flexible
 
@@ -264,7 +266,7 @@ class _ReaderSource(FunctionSource):
 def _reader_of(
     kind: Type, version: int, flexible: bool, element_limit: interpreter.ElementLimit | None
 ) -> Callable[[bytes, int, int], tuple[Any, int]]:
-    """Compile a function that reads an array's element or a tagged field."""
+    """Compile a function that reads a tagged field."""
     text = _ReaderSource(version, flexible, element_limit)
     local = text.value(kind)
     text.flush()

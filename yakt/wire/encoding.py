@@ -87,6 +87,8 @@ class _EncoderSource(FunctionSource):
             if isinstance(one.type, Fixed) and one.type is not UUID:
                 pack = self.name("pack", struct.Struct(f">{one.type.code}").pack)
                 encoded = f"{encode_uvarint(tag) + encode_uvarint(one.type.size)!r} + {pack}({access})"
+            elif isinstance(one.type, Array) and isinstance(one.type.of, Fixed):
+                encoded = self._tagged_array(tag, one.type.of, access)
             else:
                 encode = self.name("encode", _encoder_of(one.type, self.version, self.flexible))
                 self.line(f"    field = {encode}({access}); size = len(field)")
@@ -99,6 +101,20 @@ class _EncoderSource(FunctionSource):
             )
             self.line(f"    {found} += encode_tags({tags})[1:]; {count} += len({tags})")
         self.part(f"lengths[{count}] + {found}")
+
+    def _tagged_array(self, tag: int, element: Fixed, access: str) -> str:
+        """The expression for a tagged list of numbers or ids, as in each change of a partition.
+
+        The tag, the size and the count are prepared for each length below FEW. A longer list raises IndexError.
+        """
+        heads = [encode_uvarint(tag) + encode_uvarint(1 + few * element.size) + bytes([few + 1]) for few in range(FEW)]
+        self.line(f"    field = {access}; size = len(field)")
+        if element is UUID:
+            self.line("    for one in field:")
+            self.line("        if len(one) != 16: raise ValueError")
+            return f"{self.name('heads', heads)}[size] + join(field)"
+        packs = [struct.Struct(f">{few}{element.code}").pack for few in range(FEW)]
+        return f"{self.name('heads', heads)}[size] + {self.name('packs', packs)}[size](*field)"
 
     def value(self, kind: Type, access: str) -> None:
         match kind:

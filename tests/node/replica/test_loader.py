@@ -1,5 +1,6 @@
 """A follower replays in slices, and readers see only whole batches."""
 
+import math
 from collections.abc import Sequence
 from typing import NoReturn
 
@@ -51,7 +52,8 @@ def follow(log: Log) -> tuple[MetadataImage, list[tuple[int, int]]]:
 
 def test_nothing_of_a_large_batch_is_seen_before_its_last_slice() -> None:
     _, seen = follow(Log(LARGE))
-    assert seen == [(0, 0)] * 3 + [(len(LARGE), WHOLE_RECORDS_MAX)]
+    pieces = math.ceil(len(LARGE) / PIECE_RECORDS)
+    assert seen == [(0, 0)] * (1 + pieces) + [(len(LARGE), WHOLE_RECORDS_MAX)]
 
 
 @pytest.mark.slow_variants(quick=2)

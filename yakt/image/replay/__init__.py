@@ -4,8 +4,8 @@ The leader replays its decisions on the delta, and every node replays committed 
 functions. Each is a function of the state, the record and its offset alone: no ids are generated here and no clock
 is read. A function says how rows change; the tables take care of hashes, indexes and the journal.
 
-Most take one record. Those for configs, topics, partitions and ACLs take a run of records with their values, from which
-the tables compute hashes without encoding the rows again.
+Most take one record. Those for configs, quotas, topics, partitions and ACLs take a run of records with their values,
+from which the tables compute hashes without encoding the rows again.
 """
 
 from yakt.image.replay import brokers, configs, producers, security, topics
@@ -58,9 +58,9 @@ REPLAY: dict[type, Replay] = {
     r.FeatureLevelRecord: each(configs.feature_level),
     r.RegisterControllerRecord: each(brokers.register_controller),
     r.UnregisterControllerRecord: each(brokers.unregister_controller),
-    r.ClientQuotaRecord: each(configs.client_quota),
+    r.ClientQuotaRecord: configs.client_quotas,
     r.AccessControlEntryRecord: security.acls,
-    r.RemoveAccessControlEntryRecord: each(security.remove_acl),
+    r.RemoveAccessControlEntryRecord: security.remove_acls,
     r.UserScramCredentialRecord: each(security.scram),
     r.RemoveUserScramCredentialRecord: each(security.remove_scram),
     r.DelegationTokenRecord: each(security.token),

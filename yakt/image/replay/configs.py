@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from itertools import chain
 
 from yakt.errors import ReplayError
-from yakt.image.replay.function import Run, put_record
+from yakt.image.replay.function import Run, untagged
 from yakt.image.row_records import OPTIONAL_SHIFT, hash_value
 from yakt.image.state import State
 from yakt.image.tables import Change
 from yakt.metadata import records as r
 from yakt.metadata.optional_configs import KEPT_BY_ALL, is_optional
-from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
+from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue, FeatureRow, RecordRow, quota_entity
 
 
 def configs(state: State, run: Run) -> None:
@@ -81,12 +81,21 @@ def _without(row: ConfigsRow, name: str) -> ConfigsRow:
     return tuple([value for value in row if value.key != name])
 
 
-def client_quota(state: State, record: r.ClientQuotaRecord, offset: int) -> None:
-    key = (quota_entity(tuple((part.entity_type, part.entity_name) for part in record.entity)), record.key)
-    if not record.remove:
-        put_record(state.quotas, key, record, offset)
-    elif state.quotas.get(key) is not None:
-        state.quotas.put(key, None, offset)
+def client_quotas(state: State, run: Run) -> None:
+    state.quotas.apply(_quota_changes(state, run))
+
+
+def _quota_changes(state: State, run: Run) -> Iterator[Change]:
+    table, get = state.quotas.base, state.quotas.get
+    for record, offset, value in run:
+        key = (quota_entity([(part.entity_type, part.entity_name) for part in record.entity]), record.key)
+        old = get(key)
+        if not record.remove:
+            # The hash of an entity with two parts also depends on their order, so `hash_quota` must see the row.
+            encoded = value if len(record.entity) < 2 else None
+            yield table.change(key, old, RecordRow(untagged(record), offset), offset, encoded)
+        elif old is not None:
+            yield table.change(key, old, None, offset)
 
 
 def feature_level(state: State, record: r.FeatureLevelRecord, offset: int) -> None:

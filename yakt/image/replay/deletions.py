@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from yakt.image.replay.topics import remove_partitions
 from yakt.image.state import State
 from yakt.metadata.records import Record, RemoveTopicRecord
 
@@ -22,7 +23,8 @@ def divide_deletions(state: State, base_offset: int, records: Sequence[Record]) 
     `state` must be a delta, which readers do not see.
     """
     start = deleted = 0
-    for place, record in enumerate(records):
+    has_deletion = RemoveTopicRecord in map(type, records)
+    for place, record in enumerate(records if has_deletion else ()):
         if type(record) is not RemoveTopicRecord:
             continue
         deleted += count_deleted(state, (record,))
@@ -31,12 +33,8 @@ def divide_deletions(state: State, base_offset: int, records: Sequence[Record]) 
             start, deleted = place, count_deleted(state, (record,))
             if deleted > PIECE_PARTITIONS and state.transaction is None:
                 for first in range(0, deleted, PIECE_PARTITIONS):
-                    _delete(state, record, range(first, first + PIECE_PARTITIONS), base_offset + place)
+                    remove_partitions(
+                        state, record.topic_id, range(first, first + PIECE_PARTITIONS), base_offset + place
+                    )
                     yield slice(place, place)
     yield slice(start, len(records))
-
-
-def _delete(state: State, record: RemoveTopicRecord, numbers: range, offset: int) -> None:
-    table = state.partitions.base
-    rows = (state.partitions.get((record.topic_id, number)) for number in numbers)
-    state.partitions.apply(table.change(row.key, row, None, offset, implied=True) for row in rows if row is not None)

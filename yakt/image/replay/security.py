@@ -1,5 +1,7 @@
 """Replays ACLs, SCRAM credentials and delegation tokens."""
 
+from collections.abc import Iterator
+
 from yakt.errors import ReplayError
 from yakt.image.acl_table import AclTable
 from yakt.image.replay.function import Run, put_record, remove, untagged
@@ -31,13 +33,22 @@ def acls(state: State, run: Run) -> None:
             unreported_ids[acl] = record.id
 
 
-def remove_acl(state: State, record: r.RemoveAccessControlEntryRecord, offset: int) -> None:
-    row = state.acls.get(record.id)
-    remove(state.acls, record.id, "an ACL", offset)
-    assert row is not None
-    key = acl_of(row.record)
-    if state.acl_ids.get(key) == record.id:
-        state.acl_ids.put(key, None, offset)
+def remove_acls(state: State, run: Run) -> None:
+    state.acls.apply(_removed_acls(state, run))
+
+
+def _removed_acls(state: State, run: Run) -> Iterator[Change]:
+    rows, ids = state.acls, state.acl_ids
+    row_table, id_table = rows.base, ids.base
+    for record, offset, _ in run:
+        row = rows.get(record.id)
+        if row is None:
+            raise ReplayError("an ACL is removed, but does not exist")
+        yield Change(offset, row_table, record.id, None, row, None, -hash_record(row.record), removed=True)
+
+        acl = acl_of(row.record)
+        if ids.get(acl) == record.id:
+            ids.apply((Change(offset, id_table, acl, None, record.id, removed=True),))
 
 
 def scram(state: State, record: r.UserScramCredentialRecord, offset: int) -> None:

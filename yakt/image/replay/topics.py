@@ -1,6 +1,7 @@
 """Replays topics and their partitions."""
 
 from collections.abc import Iterator
+from itertools import repeat
 
 from msgspec.structs import replace
 
@@ -9,7 +10,7 @@ from yakt.ids import Uuid, next_int32
 from yakt.image.partition_table import HAS_ELR
 from yakt.image.replay.configs import configs
 from yakt.image.replay.function import Run
-from yakt.image.row_records import hashed_partition_value
+from yakt.image.row_records import hash_partition, hashed_partition_value
 from yakt.image.shared_values import SharedValues
 from yakt.image.state import State
 from yakt.image.tables import Change
@@ -45,8 +46,7 @@ def remove_topic(state: State, record: r.RemoveTopicRecord, offset: int) -> None
     row = state.topic_by_id(record.topic_id)
     if row is None:
         raise ReplayError("a topic is deleted, but does not exist")
-    table = state.partitions.base
-    state.partitions.apply(table.change(old.key, old, None, offset, implied=True) for old in state.partitions_of(row))
+    remove_partitions(state, row.id, range(row.partitions), offset)
     if state.configs.get((TOPIC_CONFIG, row.name)) is not None:
         state.configs.put((TOPIC_CONFIG, row.name), None, offset, implied=True)
     if state.leftovers is not None:
@@ -56,6 +56,16 @@ def remove_topic(state: State, record: r.RemoveTopicRecord, offset: int) -> None
         state.topics_by_metric_name.put(in_metrics, tuple(name for name in alike if name != row.name) or None, offset)
     state.topic_names.put(row.id, None, offset)
     state.topics.put(row.name, None, offset)
+
+
+def remove_partitions(state: State, topic_id: Uuid, numbers: range, offset: int) -> None:
+    """Remove those of a deleted topic's partitions that still exist."""
+    table, get = state.partitions.base, state.partitions.get
+    state.partitions.apply(
+        Change(offset, table, key, None, old, None, -hash_partition(key, old), implied=True, removed=True)
+        for key in zip(repeat(topic_id), numbers)
+        if (old := get(key)) is not None
+    )
 
 
 def partitions(state: State, run: Run) -> None:
@@ -140,7 +150,7 @@ def _changed_partitions(state: State, run: Run) -> Iterator[Change]:
             which = f"topic {name}" if name is not None else "an unknown topic"
             raise ReplayError(f"partition {record.partition_id} of {which} is changed, but does not exist")
         row = changed_partition(shared, old, record, offset)
-        yield table.change(key, old, row, offset)
+        yield Change(offset, table, key, row, old, None, hash_partition(key, row) - hash_partition(key, old))
         if row.partition == 0 and row.target_replication != old.target_replication:
             topic = state.topics.get(row.topic)
             assert topic is not None

@@ -26,8 +26,8 @@ from yakt.metadata.rows import FeatureRow
 from yakt.wire.batch import timestamp_ms
 from yakt.wire.no_ops import BatchOrRun, NoOpRun, gather
 
-PIECE_RECORDS = 2000
-"""How many records are replayed before other events are handled: 10 to 25 ms of work."""
+PIECE_RECORDS = 500
+"""How many records are replayed before other events are handled: some 5 ms. The leader's heartbeats wait for that."""
 WHOLE_RECORDS_MAX = 2500
 """Larger batches are replayed in pieces. The limit is slightly above a busy leader's batch of small commands."""
 READ_BYTES = 1024 * 1024
