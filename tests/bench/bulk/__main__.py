@@ -91,10 +91,11 @@ def measure(systems, size, placement, groups, round_count):
     # The first round is not counted. It shows whether each step changes the same things everywhere.
     first = {name: steps.run_round(controllers, size, groups, compares=True) for name, controllers in systems.items()}
     report.check_agreement({name: done.outcomes for name, done in first.items()})
-    rounds = {name: [] for name in systems}
-    for _ in range(round_count):
-        for name, controllers in systems.items():
-            rounds[name].append(steps.run_round(controllers, size, groups).results)
+
+    # A machine's speed can change within seconds, so the systems take turns after each group of steps.
+    rounds = {name: [{} for _ in range(round_count)] for name in systems}
+    for number, group, name in product(range(round_count), groups, systems):
+        rounds[name][number] |= steps.run_round(systems[name], size, [group]).results
     report.check_agreement({name: steps.whole_state(controllers.image) for name, controllers in systems.items()})
     return rounds
 
