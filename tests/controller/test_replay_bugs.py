@@ -148,6 +148,19 @@ def test_each_start_of_a_broker_refreshes_the_emptied_resources_once(cluster, em
         register(cluster, 11)
 
 
+def test_the_refresh_shares_a_batch_with_an_unfencing_that_elects_many_leaders(cluster):
+    register(cluster, 11)
+    cluster.do(c.HeartbeatBroker(11))
+    cluster.do(c.CreateTopic("t", assignment=((11,),) * record_writer.PART_RECORDS))
+    cluster.do(c.FenceBroker(11))
+    set_and_delete(cluster, "11")
+    register(cluster, 11)
+    cluster.submit(c.HeartbeatBroker(11), is_kafka=True)
+    [batch] = batches(cluster)
+    assert (batch[0], batch[-1]) == (r.BrokerRegistrationChangeRecord, r.ConfigRecord)
+    assert len(batch) > record_writer.PART_RECORDS
+
+
 @pytest.mark.parametrize("cause", ["snapshot", "trimmed log"])
 def test_a_resource_whose_past_is_forgotten_is_refreshed_unless_it_has_configs(cluster, cause):
     register(cluster, 11)
