@@ -115,6 +115,20 @@ async def test_background_work_rests_only_briefly_after_the_process_was_suspende
     assert await budget.wait(budget.BACKGROUND) == pytest.approx(budget.REST_MAX_S)
 
 
+@pytest.mark.parametrize(
+    ("piece_s", "other_work_s", "skipped"), [(0.015, 0, budget.GAP_PASSES), (0.001, 0, 0), (0.015, 0.02, 0)]
+)
+async def test_a_long_turn_of_commands_lets_short_passes_go_first(clock, piece_s, other_work_s, skipped) -> None:
+    assert budget.has_time(budget.COMMANDS)
+    clock.jump(piece_s)
+    answers = []
+    for _ in range(budget.GAP_PASSES + 1):
+        await trio.lowlevel.checkpoint()
+        clock.jump(other_work_s)
+        answers.append(budget.has_time(budget.COMMANDS))
+    assert answers.index(True) == skipped
+
+
 def test_only_work_that_nobody_waits_for_rests() -> None:
     assert [kind for kind in budget.KINDS if kind.rest] == [budget.BACKGROUND]
 

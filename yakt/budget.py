@@ -20,7 +20,7 @@ Ask *after* each wait for a socket or an event. Tasks that ask before the wait a
 then run without a limit.
 
 A slice limits a pass, not a rate. If nothing else is ready, the next pass starts immediately, so an idle node gives all
-of its time to whatever is waiting. Five mechanisms refine the rule, each against one failure:
+of its time to whatever is waiting. Six mechanisms refine the rule, each against one failure:
 
 1. **Rest** (`Work.rest`). Background work, such as writing a snapshot, is always ready, so it would use the whole core,
    and every write would meet one of its slices in each of its passes. After a slice it therefore rests for four times
@@ -50,6 +50,11 @@ of its time to whatever is waiting. Five mechanisms refine the rule, each agains
    large response is written in parts. If each piece went to the back of the queue, all requests would finish late
    together, and hold their memory meanwhile. Later pieces therefore go before the requests that have not started.
 
+6. **Gaps** (`Work.has_gaps`). A heartbeat takes about six passes at the leader, because a follower must confirm the
+   leadership. During a bulk request, each of those passes would have a long piece. So after a long slice, such a kind
+   skips a few passes, which take microseconds on a node that has nothing else to do. On a busy node the passes are
+   long, so the gap ends with the first of them.
+
 This module only divides the time of a pass. Five other schedulers decide what is done in that time:
 
 - `yakt.node.replica.own_work_debt` makes the kinds of commands that wrote many records wait until the leader has done
@@ -77,14 +82,21 @@ class Work:
     """A kind of work, with a slice of `slice_s` seconds in each pass. `name` is shown in metrics.
 
     After a slice, the kind rests for `rest` times as long as it has worked. The slice of a kind that `grows` becomes
-    larger while its tasks are late. The module's docstring explains both.
+    larger while its tasks are late. A kind that `has_gaps` skips some passes after a long slice. The module's docstring
+    explains all three.
     """
 
-    def __init__(self, name: str, *, slice_s: float, rest: float = 0.0, grows: bool = False) -> None:
-        self.name, self.slice_s, self.rest, self.grows = name, slice_s, rest, grows
+    def __init__(
+        self, name: str, *, slice_s: float, rest: float = 0.0, grows: bool = False, has_gaps: bool = False
+    ) -> None:
+        self.name = name
+        self.slice_s = slice_s
+        self.rest = rest
+        self.grows = grows
+        self.has_gaps = has_gaps
 
 
-OWN_WORK = Work("own work", slice_s=0.010)
+OWN_WORK = Work("own work", slice_s=0.010, has_gaps=True)
 """The leader fences brokers and elects partition leaders. No client's request uses this slice."""
 HEARTBEATS = Work("heartbeats", slice_s=0.020)
 """The heartbeats of brokers are read and answered."""
@@ -92,7 +104,7 @@ REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
 BROKER_REQUESTS = Work("broker requests", slice_s=0.010)
 """Brokers register, or change their ISRs. When a cluster starts, hundreds do that together."""
-COMMANDS = Work("commands", slice_s=0.020)
+COMMANDS = Work("commands", slice_s=0.020, has_gaps=True)
 """The leader decides the commands in its queue."""
 FETCH_REQUESTS = Work("fetch requests", slice_s=0.006, grows=True)
 """Fetch requests are decoded. Only afterwards is it known whether a broker has caught up."""
@@ -123,6 +135,10 @@ FAVOURED_SLICES = 4
 FAVOUR_S = 2.0
 """After a call of `favour`, a kind has FAVOURED_SLICES in each pass for this long. When 1,000 brokers connected with
 mTLS, that cut their timeouts from 685 to 21, and doubled the longest write to 0.45 s."""
+LONG_SLICE_S = 0.005
+GAP_PASSES = 4
+GAP_S = 0.015
+"""A slice of LONG_SLICE_S or more is followed by a gap, which ends after GAP_PASSES or GAP_S, whichever is first."""
 REST_MAX_S = 0.25
 """The longest rest. A piece seems to take seconds if the process is suspended in it, and that time was not work."""
 PASS_S = 0.1
@@ -294,6 +310,7 @@ class _WaitQueue:
         self._slice_s = self._worked_s = 0.0
         self.rests_until = -math.inf
         """When the next slice may start. For a kind that does not rest, that is never in the future."""
+        self._gap_until = -math.inf
         self.favoured_until = -math.inf
         self._late_at = -math.inf
         """When the oldest waiting task becomes late."""
@@ -306,7 +323,7 @@ class _WaitQueue:
             budget.working.end_piece(now)
         self.asked_at = now
         if self._pass != budget.passes:  # The first question in a pass starts a new slice, unless the kind is resting.
-            if now < self.rests_until:
+            if now < self.rests_until or (now < self._gap_until and budget.passes <= self._pass + GAP_PASSES):
                 return False
             if self.admitted:
                 self.task_s, self.admitted = (self.task_s + self._worked_s / self.admitted) / 2, 0
@@ -325,6 +342,8 @@ class _WaitQueue:
         self._worked_s += now - self.asked_at
         if self._work.rest:
             self.rests_until = now + min(self._worked_s * self._work.rest, REST_MAX_S)
+        elif self._worked_s >= LONG_SLICE_S and self._work.has_gaps:
+            self._gap_until = now + GAP_S
         self.budget.working = None
 
     def add(self, ticket: Ticket) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.controller.cluster import SESSION_S, Cluster
-from yakt.controller import background, partition_jobs, periodic_elections
+from yakt.controller import background, heartbeats, partition_jobs, periodic_elections
 from yakt.ids import Instant
 from yakt.image.partition_table import LEADERLESS
 from yakt.metadata import commands as c
@@ -177,6 +177,19 @@ def test_a_shutdown_of_many_partitions_is_granted_when_the_last_is_moved() -> No
     cluster.do(c.HeartbeatBroker(2, at=last - 1))
     assert not cluster.do(c.HeartbeatBroker(1, shutdown=True))["shutdown"]  # the other has not seen all of it
     cluster.do(c.HeartbeatBroker(2, at=last))
+    assert cluster.do(c.HeartbeatBroker(1, shutdown=True))["shutdown"]
+    assert {(row.leader, row.isr) for row in partitions(cluster)} == {(2, (2,))}
+
+
+def test_the_partitions_of_a_very_large_broker_are_found_after_its_shutdown_has_begun(monkeypatch) -> None:
+    monkeypatch.setattr(heartbeats, "LOOKUP_MAX", PIECE_PARTITIONS)
+    cluster = large(FOREVER_MS, FOREVER_MS)
+    assert kinds(cluster.records_of(c.HeartbeatBroker(1, shutdown=True))) == {FENCE: 1}
+    for moved in (PIECE_PARTITIONS, PIECE_PARTITIONS, 500):
+        cluster.do(c.HeartbeatBroker(2))
+        assert not cluster.do(c.HeartbeatBroker(1, shutdown=True))["shutdown"]
+        assert kinds(turn(cluster)) == {CHANGE: moved}
+    cluster.do(c.HeartbeatBroker(2))
     assert cluster.do(c.HeartbeatBroker(1, shutdown=True))["shutdown"]
     assert {(row.leader, row.isr) for row in partitions(cluster)} == {(2, (2,))}
 

@@ -139,7 +139,9 @@ def test_a_dead_broker_is_fenced_although_new_topics_keep_giving_it_replicas(par
         cluster.run(0.01)
     created = [one for one in crowd if one.results is not None and one.text.startswith("OK")]
     assert 0 < len(created) * partitions < 15_000
-    assert other.answer.pairs["offset"] < created[-1].answer.pairs["offset"]
+    small_write = other.answer.pairs["offset"]
+    assert small_write < leader.driver.loader.image.brokers.get(1).offset
+    assert all(small_write < one.answer.pairs["offset"] for one in created[1:])
 
 
 def test_small_writes_are_not_held_back_for_a_large_command_of_the_same_turn() -> None:

@@ -12,9 +12,10 @@ kinds that caused it stay in the queue. All other commands continue, so a CONFIG
 An example, with pieces of 1,000 partitions. Broker 5 has died and leads 20,000 partitions, and a client sends one
 TOPIC CREATE after another, each with 1,200 partitions:
 
-    turn 1   a piece of own work; a topic is created. 1,201 records x 2 / 1,000: the debt is 2 pieces
-    turn 2   a piece of own work: the debt is 1. The next TOPIC CREATE waits, and is moved behind other commands
-    turn 3   a piece of own work: the debt is paid, and the next topic is created
+    turn 1   a topic's last piece. 1,201 records x 2 / 1,000, and 1 because own work was blocked: the debt is 3 pieces
+    turn 2   a piece of own work: the debt is 2. The next TOPIC CREATE waits, and is moved behind other commands
+    turn 3   a piece of own work: the debt is 1
+    turn 4   a piece of own work: the debt is paid, and the next topic is begun
 
 A debt only exists while own work is due. A leader that has none forgives the debt at once, so in a healthy cluster no
 command waits here.
