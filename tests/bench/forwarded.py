@@ -44,7 +44,7 @@ def change_config(number: int) -> object:
 
 def create_topic(number: int) -> object:
     """Every other topic has a config that no other has."""
-    given = (topics.CreatableTopicConfig("retention.ms", str(3_600_000 + number)),) if number % 2 else ()
+    given = (topics.CreatableTopicConfig("retention.ms", str(3_600_000 + number)),) if number % 2 == 0 else ()
     return topics.CreateTopicsRequest((topics.CreatableTopic(f"topic-{number}", 3, 3, configs=given),))
 
 

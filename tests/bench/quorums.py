@@ -134,6 +134,8 @@ def yakt_quorum(
         if for_crowds and certificates is not None:
             text += f'access = {{ required = true, super_users = ["User:CN={USER}", "User:crowd"] }}\n'
             options["user"] = str(certificates / USER)
+        elif "access" not in more:
+            text += "access.ignore_acls = true\n"  # As on Kafka without an authorizer, users may delete their topics.
         path = directory / f"node{node}.toml"
         path.write_text(text + more, encoding="utf-8")
         commands.append(run_release(sources, "serve", str(path)))
