@@ -184,7 +184,7 @@ def test_a_shutdown_of_many_partitions_is_granted_when_the_last_is_moved() -> No
 def test_the_partitions_of_a_very_large_broker_are_found_after_its_shutdown_has_begun(monkeypatch) -> None:
     monkeypatch.setattr(heartbeats, "LOOKUP_MAX", PIECE_PARTITIONS)
     cluster = large(FOREVER_MS, FOREVER_MS)
-    assert kinds(cluster.records_of(c.HeartbeatBroker(1, shutdown=True))) == {FENCE: 1}
+    assert kinds(cluster.records_of(c.HeartbeatBroker(1, shutdown=True), is_kafka=True)) == {FENCE: 1}
     for moved in (PIECE_PARTITIONS, PIECE_PARTITIONS, 500):
         cluster.do(c.HeartbeatBroker(2))
         assert not cluster.do(c.HeartbeatBroker(1, shutdown=True))["shutdown"]
@@ -192,6 +192,12 @@ def test_the_partitions_of_a_very_large_broker_are_found_after_its_shutdown_has_
     cluster.do(c.HeartbeatBroker(2))
     assert cluster.do(c.HeartbeatBroker(1, shutdown=True))["shutdown"]
     assert {(row.leader, row.isr) for row in partitions(cluster)} == {(2, (2,))}
+
+
+def test_a_user_who_shuts_a_very_large_broker_down_is_warned_of_offline_partitions(monkeypatch) -> None:
+    monkeypatch.setattr(heartbeats, "LOOKUP_MAX", PIECE_PARTITIONS)
+    cluster = large(FOREVER_MS, replicas=(1,))
+    assert "offline" in cluster.do(c.HeartbeatBroker(1, shutdown=True), check=True)["warning"]
 
 
 def test_a_broker_that_is_fenced_amid_its_shutdown_leaves_nothing_to_do() -> None:

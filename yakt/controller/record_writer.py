@@ -126,17 +126,14 @@ class RecordWriter:
             self.end_batch()
 
     def split(
-        self, records: Sequence[Record], encoded: Sequence[bytes] = (), *, is_brokers: bool = False
+        self, records: Sequence[Record], encoded: Sequence[bytes] = (), *, prefers_parts: bool = False
     ) -> Iterator[tuple[Sequence[Record], Sequence[bytes]]]:
-        """The records with their values, in parts that one operation can hold. Raises RefusedError.
-
-        A user's command stays whole if it can. A broker repeats its request after a failover, so that is split sooner.
-        """
+        """The records with their values, in parts that one operation can hold. Raises RefusedError."""
         try:
             encoded = encoded or codec.encode_all(records, self._delta.metadata_version)
         except CodecError as exc:
             raise invalid_decision(exc) from exc
-        stays_whole = len(records) <= RECORDS_MAX and not is_brokers
+        stays_whole = len(records) <= RECORDS_MAX and not prefers_parts
         part_records = RECORDS_MAX if stays_whole else min(PART_RECORDS, RECORDS_MAX)
         start = 0
         while start < len(records):
