@@ -85,6 +85,13 @@ def comparable(change):
     return tuple(pair for pair in pairs.items() if pair[0] != "id") or None
 
 
+def unplaced(change):
+    """The same for a step in which each controller places the replicas at random."""
+    if change.kind != "partition":
+        return None
+    return change.name, None if change.row is None else len(change.row.replicas)
+
+
 def whole_state(image):
     """The same for a whole image."""
     configs = {(key, value.key, value.value) for key, values in image.configs.each() for value in values}
@@ -112,15 +119,15 @@ class Round:
     outcomes: dict = attrs.Factory(dict)
     """If the round `compares`: a digest of what each step has changed."""
 
-    def measure(self, name, frames, count, records=None, *, is_comparable=True):
+    def measure(self, name, frames, count, records=None, *, digest=comparable):
         """`frames` are by sender, or a list for a single one."""
         by_sender = frames if isinstance(frames, dict) else {None: frames}
-        self._note(name, *self.controllers.measure(by_sender, count, records or count), is_comparable=is_comparable)
+        self._note(name, *self.controllers.measure(by_sender, count, records or count), digest=digest)
 
-    def _note(self, name, measured, changes, *, is_comparable=True):
+    def _note(self, name, measured, changes, *, digest=comparable):
         self.results[name] = measured
         if self.compares:
-            self.outcomes[name] = hash(frozenset(map(comparable, changes))) if is_comparable else measured.count
+            self.outcomes[name] = hash(frozenset(map(digest, changes)) - {None})
 
     def run(self, frames, records=0):
         self.controllers.run(frames if isinstance(frames, dict) else {None: frames}, records)
@@ -231,11 +238,11 @@ class Round:
         names = [f"short-lived-{number}" for number in range(self.size.of(1000))]
         count = len(names)
         created = requests.create_topics(CreatableTopic(name, 3, 3) for name in names)
-        self.measure("CreateTopics, 3 partitions each", [created], 3 * count, is_comparable=False)
+        self.measure("CreateTopics, 3 partitions each", [created], 3 * count, digest=unplaced)
         configs = {"retention.ms": "86400000", "segment.bytes": "104857600", "max.message.bytes": "2000000"}
         self.measure("three configs of each topic", [requests.set_topic_configs(names, configs)], count)
-        self.measure("CreatePartitions", [requests.create_partitions(names, 8)], 5 * count, is_comparable=False)
-        self.measure("DeleteTopics", [requests.delete_topics(names)], 8 * count, count, is_comparable=False)
+        self.measure("CreatePartitions", [requests.create_partitions(names, 8)], 5 * count, digest=unplaced)
+        self.measure("DeleteTopics", [requests.delete_topics(names)], 8 * count, count, digest=unplaced)
 
     def clients(self):
         count = self.size.of(5000)
