@@ -87,12 +87,12 @@ class _EncoderSource(FunctionSource):
             if isinstance(one.type, Fixed) and one.type is not UUID:
                 pack = self.name("pack", struct.Struct(f">{one.type.code}").pack)
                 encoded = f"{encode_uvarint(tag) + encode_uvarint(one.type.size)!r} + {pack}({access})"
-            elif isinstance(one.type, Array) and isinstance(one.type.of, Fixed):
-                encoded = self._tagged_array(tag, one.type.of, access)
             else:
                 encode = self.name("encode", _encoder_of(one.type, self.version, self.flexible))
-                self.line(f"    field = {encode}({access}); size = len(field)")
-                encoded = f"{encode_uvarint(tag)!r} + (lengths[size] if size < 128 else uvarint(size)) + field"
+                length = f"(lengths[size] if (size := len(field := {encode}({access}))) < 128 else uvarint(size))"
+                encoded = f"{encode_uvarint(tag)!r} + {length} + field"
+                if isinstance(one.type, Array) and isinstance(one.type.of, Fixed):
+                    encoded = f"{self._short_tagged_array(tag, one.type.of, access)} if size < {FEW} else {encoded}"
             self.line(f"    {found} += {encoded}; {count} += 1")
         if tags:  # Unless they all come last, the ValueError leaves it to the interpreter to sort them in.
             self.line(f"if {tags}:")
@@ -102,10 +102,10 @@ class _EncoderSource(FunctionSource):
             self.line(f"    {found} += encode_tags({tags})[1:]; {count} += len({tags})")
         self.part(f"lengths[{count}] + {found}")
 
-    def _tagged_array(self, tag: int, element: Fixed, access: str) -> str:
+    def _short_tagged_array(self, tag: int, element: Fixed, access: str) -> str:
         """The expression for a tagged list of numbers or ids, as in each change of a partition.
 
-        The tag, the size and the count are prepared for each length below FEW. A longer list raises IndexError.
+        The tag, the size and the count are prepared for each length below FEW. `size` has the list's length.
         """
         heads = [encode_uvarint(tag) + encode_uvarint(1 + few * element.size) + bytes([few + 1]) for few in range(FEW)]
         self.line(f"    field = {access}; size = len(field)")
