@@ -8,6 +8,10 @@ from yakt.config.settings import Config
 from yakt.errors import DamagedDirectoryError
 from yakt.quoting import shell_path
 
+_MOST_RECENT = "whose log ends in the highest epoch, and among those at the highest offset"
+"""The rule of `yakt snapshot verify`, for the logs that it leaves out. A leader that was cut off can have the longest
+log, and still lack what its successor has acknowledged."""
+
 
 def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None) -> DamagedDirectoryError:
     """Add the repair commands to the error. Which one is right depends on the other voters, which are unknown here.
@@ -31,7 +35,8 @@ def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None)
         advice = (
             "If a majority of the voters is healthy, move the directory away, start this node with an empty one, and "
             f"run: yakt quorum replace id={config.node.id}. If a majority is lost (quorum loss), use yakt recover on "
-            "one that is not damaged. If there is none, stop all nodes, and choose the one whose log ends last. Move "
+            "one that is not damaged; of several, choose the one that `yakt snapshot verify DIRECTORY...` names as "
+            f"most recent. If all are damaged, stop all nodes, and choose the one {_MOST_RECENT}. Move "
             f"the directories of the others away, so that they start empty. At the chosen node, {restore}"
         )
     escaped = advice.replace("{", "{{").replace("}", "}}")  # The advice of a StorageError is a format string.
@@ -45,7 +50,7 @@ def advice_for_unreplayable(directory: Path, file: Path | None) -> str:
     return (
         "If a newer release of YAKt or Kafka has written this record, upgrade YAKt. "
         "If another voter can replay this record, restore nothing, and see docs/troubleshooting.md. If none can, stop "
-        "all nodes and brokers, and choose the node whose log ends last. Move the directories of the other nodes away, "
+        f"all nodes and brokers, and choose the node {_MOST_RECENT}. Move the directories of the other nodes away, "
         f"so that they start empty. At the chosen node, move the directory to {aside}, and run `yakt snapshot restore "
         f"{aside} --config {configuration} --one-node --partial`. That skips and names the records that cannot be "
         "replayed"

@@ -2,22 +2,25 @@
 
 import functools
 import random
+import re
 import shutil
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import pexpect
 import pytest
 
-from tests.ops.backup.old_log import ME, OLD_VOTERS, old_log, write
+from tests.ops.backup.old_log import ME, OLD_VOTERS, control_batch, old_log, write
 from tests.ops.backup.snapshots import small_image
 from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt import cli
-from yakt.batch import Endpoint, KRaftVersion, RecordBatch, Voter, Voters
+from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.ids import ZERO_UUID, Epoch, Offset, ReplicaKey, Uuid
 from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
+from yakt.image.row_records import HASH_FORM
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.metadata.codec import encode
 from yakt.metadata.records import (
@@ -25,6 +28,7 @@ from yakt.metadata.records import (
     ProducerIdsRecord,
     RegisterBrokerRecord,
 )
+from yakt.metadata.tags import ImageHashTag, image_hash_record
 from yakt.ops.backup.backup_file import read_backup
 from yakt.ops.backup.only_voter import recovered_state
 from yakt.ops.backup.recover import OLD_LOG, install_recovery
@@ -151,6 +155,47 @@ def test_it_says_what_may_be_lost_and_changes_nothing_without_a_yes(
     assert "Never start the old data directories of the other voters (2, 3) again" in said.out
     assert said.err.endswith("yakt: nothing was changed: confirmation needs a terminal, or --yes\n")
     assert contents(directory) == before
+
+
+def stopped_node(directory: Path, log: list[RecordBatch], high_watermark: int) -> Path:
+    store = open_store(directory, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+    write(store, log)
+    store.note_committed(Offset(high_watermark))
+    store.close()
+    return directory
+
+
+@pytest.fixture
+def cut_off_leader(tmp_path: Path) -> Path:
+    """The directory of a leader that went on appending records, and their hash, which no follower has got."""
+    log = old_log()
+    crc, body = wire.seal([encode(ProducerIdsRecord(11, 4, 1000 * n)) for n in range(1, 21)], 1_700_000_000_000)
+    log.append(RecordBatch(Offset(3), Epoch(5), 20, crc, body))
+    hashed = image_hash_record(ImageHashTag(HASH_FORM, 23, image_of(log).hash, 0))
+    crc, body = wire.seal([encode(hashed)], 1_700_000_000_000)
+    log.append(RecordBatch(Offset(23), Epoch(5), 1, crc, body))
+    assert image_of(log).hash_agreed_offset == 23
+    return stopped_node(tmp_path / "cut-off", log, high_watermark=3)
+
+
+def test_the_uncommitted_records_of_a_cut_off_leader_are_not_shown_as_committed(cut_off_leader, capsys):
+    assert cli.main(["recover", str(cut_off_leader), "--only-voter"]) == 1
+    said = capsys.readouterr().out
+    assert "log end         24, epoch 5" in said
+    assert "high watermark  3 or higher" in said
+    assert "Everything from offset 3 on counts as committed from now on" in said
+
+
+def test_the_help_chooses_the_survivor_of_the_later_epoch_although_its_log_is_shorter(cut_off_leader, tmp_path, capsys):
+    election = control_batch(3, 6, LeaderChange(ME.id, OLD_VOTERS, OLD_VOTERS))
+    successor = stopped_node(tmp_path / "successor", [*old_log(), election], high_watermark=4)
+
+    with suppress(SystemExit):
+        cli.main(["recover", "--help"])
+    [advised] = re.findall(r"`yakt ([a-z ]+) DIRECTORY\.\.\.`", " ".join(capsys.readouterr().out.split()))
+
+    assert cli.main([*advised.split(), str(cut_off_leader), str(successor)]) == 0
+    assert f"most recent: {successor}\n" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("level", [0, 1])
