@@ -57,6 +57,7 @@ class ReasonCode(StrEnum):
     DISK_FULL = auto()
     DISK_NEARLY_FULL = auto()
     LEADER_SNAPSHOT_DAMAGED = auto()
+    LOG_DAMAGED = auto()
     FILE_UNREADABLE = auto()
     # Logs that contradict one another
     OTHER_LINEAGE = auto()
@@ -94,7 +95,6 @@ class ReasonCode(StrEnum):
     QUORUM_UNKNOWN = auto()
     UNKNOWN_LEVEL = auto()
     RECORDS_SKIPPED = auto()
-    LOG_DAMAGED = auto()
     PAST_DAMAGED = auto()
     SEGMENTS_MISSING = auto()
     EARLIER_SEGMENT = auto()
