@@ -5,6 +5,7 @@ import trio
 
 from tests.ops.brokers.tails import Tail, UnevenTail
 from tests.ops.reassign.executor.model_cluster import DOWN, apply, apply_for, later
+from yakt.errors import RefusedError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.ops.brokers.admin import Config, Failure, Resource
 
@@ -48,6 +49,43 @@ async def test_a_leader_that_does_not_answer_is_replaced_with_a_warning(kafka, p
     run = await apply(kafka, path)
     assert (run.status, "cannot be compared" in run.of("warning")[0]["msg"]) == (0, True)
     assert 10 < trio.current_time() < 15
+
+
+@pytest.mark.parametrize("code", [ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.TOPIC_AUTHORIZATION_FAILED])
+@pytest.mark.parametrize("target", [[2, 1], [3, 2], None], ids=["election", "move", "demotion"])
+async def test_no_leader_changes_until_the_user_may_compare_the_logs(kafka, path, target, code):
+    kafka.create("logs", [1, 2] if target else [2, 1])
+    kafka.change(*LOGS, leader=1)
+    tail = kafka.tails[LOGS] = Tail(2, backlog=3000, copy_rate=100)
+    kafka.refusals["offsets", 1] = Failure(code)
+    kafka.plan(path, {LOGS: target} if target else {}, demote=() if target else (1,))
+
+    with pytest.raises(RefusedError, match="ClusterAction on the cluster"):
+        await apply(kafka, path)
+    assert (kafka.topics["logs"][0].leader, tail.lost) == (1, 0)
+    assert not kafka.moving
+    assert not kafka.settings()
+
+    kafka.refusals.clear()
+    await trio.sleep(30)  # The follower has caught up by then, so a demotion succeeds too.
+    assert ((await apply(kafka, path)).status, tail.lost) == (0, 0)
+    assert kafka.topics["logs"][0].leader != 1
+
+
+async def test_a_move_that_keeps_its_leader_needs_no_permission_to_compare_the_logs(kafka, path):
+    kafka.create("logs", [1, 2])
+    kafka.refusals = {("offsets", broker): Failure(ErrorCode.CLUSTER_AUTHORIZATION_FAILED) for broker in (1, 2, 3)}
+    kafka.plan(path, {LOGS: [1, 3]})
+    assert (await apply(kafka, path)).status == 0
+
+
+async def test_a_move_under_min_isr_is_not_silently_left_unwatched_if_the_permission_ends(kafka, path, nursery):
+    kafka.create("logs", [1], size=20_000)
+    kafka.configure(Resource.topic("logs"), {"min.insync.replicas": "2"})
+    kafka.plan(path, {LOGS: [2]})
+    later(nursery, 2, lambda: kafka.refusals.update({("offsets", 1): Failure(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)}))
+    with pytest.raises(RefusedError, match="ClusterAction on the cluster"):
+        await apply(kafka, path)
 
 
 async def test_a_follower_that_was_behind_is_not_elected_when_it_stops_answering(kafka, path, nursery):
