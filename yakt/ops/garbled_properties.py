@@ -11,9 +11,8 @@ from collections.abc import Iterator
 from yakt.kafka.jaas import jaas_options
 from yakt.metadata.garbled_configs import is_known_key
 from yakt.metadata.secret_text import REDACTED, SECRET_KEY, SECRET_WORD, without_certain_secrets
-from yakt.storage.properties import parse
+from yakt.storage.properties import LOGICAL_LINE, parse
 
-_LOGICAL_LINE = re.compile(r"[ \t\f]*[#!].*\n|(?:[^\\\n]|\\[\s\S])*+\n")
 _SETTING = re.compile(
     r"""\s*(
       [a-z][a-z0-9_-]*(\.[\w-]+)+ \s*[=:]\s*[^=\s]
@@ -70,7 +69,8 @@ def logical_lines(text: str) -> Iterator[tuple[int, str]]:
     """Each comment, and each property with its continuation lines, with the number of its first line."""
     text = re.sub(r"\r\n?", "\n", text) + "\n\n"  # The empty line ends a continuation at the end of the file.
     number = 1
-    for line in _LOGICAL_LINE.findall(text):
+    for found in LOGICAL_LINE.finditer(text):
+        line = found[0]
         yield number, line
         number += line.count("\n")
 

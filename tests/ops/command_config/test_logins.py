@@ -35,8 +35,11 @@ def file(tmp_path, monkeypatch):
     return path
 
 
-def test_the_comments_of_a_jaas_file_may_be_in_another_encoding(file):
-    file.write_bytes("  // Größe\n/* für\n * Jürgen */\n".encode("latin-1") + file.read_bytes())
+@pytest.mark.parametrize(
+    "comments", ["  // Größe\n/* für\n * Jürgen */\n", "/*\nJürgen\n*/\n", "Other { a.B required; }; // Jürgen\n"]
+)
+def test_the_comments_of_a_jaas_file_may_be_in_another_encoding(file, comments):
+    file.write_bytes(comments.encode("latin-1") + file.read_bytes())
     assert login_of(PLAIN).password.endswith("grün")
 
 

@@ -115,7 +115,8 @@ def test_properties_are_read_as_java_does(translate: Translate) -> None:
     translate(CONTROLLER)
     plain = FILE.read_text()
     odd = "! node.id=7\n  node.id = 8\n" + CONTROLLER.replace("id=3001", "id : 300\\u0031  ").replace(",", ",\\\n   ")
-    for data in (odd.replace("\n", "\r\n").encode(), codecs.BOM_UTF8 + CONTROLLER.encode(), odd.encode("utf-16")):
+    with_mark = codecs.BOM_UTF8 + f"# Licensed to\n{CONTROLLER}".encode()  # Kafka ignores the line of the mark.
+    for data in (odd.replace("\n", "\r\n").encode(), with_mark, odd.encode("utf-16")):
         translate(data)
         assert FILE.read_text() == plain
     translate((CONTROLLER + AUTHORIZER + "super.users=User:CN=Zoë,O=x; User:b;\n").encode("latin-1"))

@@ -1,5 +1,6 @@
 """Lines that Kafka ignores because of an invisible character. tests/kafka/real/test_from_kafka.py runs Kafka."""
 
+import codecs
 from pathlib import Path
 
 import pytest
@@ -78,16 +79,22 @@ def test_a_byte_order_mark_hides_the_first_line_and_does_not_change_the_encoding
     assert load_config(NODE).super_users == {"User:ZoÃ«"}
 
 
-def test_a_byte_order_mark_with_which_no_server_starts_is_that_of_an_editors_copy(machine):
-    told = translate(machine, f"\ufeff{SERVER}\xa0log.retention.hours=1\n")
-    assert "(process.roles)" not in told
-    assert "(log.retention.hours)" in told
-    assert "log.retention.hours" not in read_by_broker()
+@pytest.mark.parametrize(
+    "first_line", ["", "# see C:\\users\n"], ids=["a needed property", "a comment with a backslash"]
+)
+def test_a_byte_order_mark_with_which_no_server_starts_is_named_and_its_advice_is_true(machine, first_line):
+    told = translate(machine, f"\ufeff{first_line}{SERVER}", status=1)
+    assert "server.properties: starts with a byte order mark" in told
+    assert "save the file without the mark" in told
+    assert "Kafka ignores" not in translate(machine, f"{first_line}{SERVER}")
 
 
-@pytest.mark.parametrize("data", [b"# see C:\\users\n" + SERVER.encode(), SERVER.encode() + b"# caf\xe9\n"])
-def test_no_comment_makes_an_editors_copy_unreadable(machine, data):
-    assert "Kafka ignores" not in translate(machine, b"\xef\xbb\xbf" + data)
+@pytest.mark.parametrize("first_line", [b"\r\n", b"# Licensed to\r\n", b"# caf\xe9\n", "# café\n".encode()])
+def test_a_byte_order_mark_with_which_a_server_starts_changes_nothing(machine, first_line):
+    translate(machine, first_line + SERVER.encode())
+    without_mark = NODE.read_text()
+    assert "Kafka ignores" not in translate(machine, codecs.BOM_UTF8 + first_line + SERVER.encode())
+    assert NODE.read_text() == without_mark
 
 
 def test_a_byte_order_mark_before_a_security_setting_is_an_obstacle_with_two_ways_out(machine):

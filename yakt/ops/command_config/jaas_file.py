@@ -69,7 +69,7 @@ def jaas_path() -> Path | None:
 def client_options(path: Path, mechanism: str) -> dict[str, str]:
     """The options of the mechanism's login module, or else of the first. Raises ValueError, without any secret."""
     try:
-        entries = list(_client_entries(read_file(path).as_utf_8()))
+        entries = list(_client_entries(read_file(path).as_utf_8(_TOKEN)))
         if not entries:
             raise ValueError(f"has no login module in a section {_SECTION} {{ … }}: add one, or set sasl.jaas.config")
     except ValueError as exc:
