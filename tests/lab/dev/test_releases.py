@@ -70,9 +70,17 @@ def test_releases_that_are_refused(machine: Path, version: str) -> None:
     assert "cannot run on YAKt, which needs 3.9.0 or newer; tested are 3.9.1" in refusal(version or "4")
 
 
-def test_maven_cannot_download(machine: Path) -> None:
+@pytest.mark.parametrize(
+    "printed",
+    [
+        "[INFO] x\n[ERROR] no such artifact\n[ERROR] help",
+        "[ERROR] \n[ERROR] no such artifact",
+        "\x1b[0m[ERROR] no such artifact\n[ERROR] \n[ERROR] help\n\x1b[0m",
+    ],
+)
+def test_a_failed_download_names_the_first_reason_that_maven_gives(machine: Path, printed: str) -> None:
     install_java(machine)
-    install(machine, "mvn", "print('[INFO] x\\n[ERROR] no such artifact\\n[ERROR] help'); sys.exit(1)")
+    install(machine, "mvn", f"print({printed!r}); sys.exit(1)")
     assert refusal("4.9.9").endswith(
         "Maven could not download Kafka 4.9.9 (tested are 3.9.1, 4.1.1, 4.2.1, 4.3.1, 4.4.0): no such artifact"
     )

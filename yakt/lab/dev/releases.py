@@ -216,8 +216,10 @@ def _fetch(version: str, jars: Path, say: Callable[[str], None]) -> None:
         try:
             assert maven.stdout is not None
             for line in _with_progress(maven.stdout, say):
-                if line.startswith("[ERROR]"):
-                    errors.append(line.removeprefix("[ERROR]").strip())
+                # Maven can put a terminal's control sequence before the label, and also labels empty lines.
+                _, _, reason = line.partition("[ERROR]")
+                if reason.strip():
+                    errors.append(reason.strip())
         except BaseException:
             maven.kill()
             raise
