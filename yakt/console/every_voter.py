@@ -100,7 +100,7 @@ def _combine(replies: Mapping[Address, Pairs]) -> Pairs:
     givers: dict[tuple[str, str], list[str]] = {}
     for server, reply in replies.items():
         texts = _strings(reply.get("reasons"))
-        codes = _strings(reply.get("codes")) or [""] * len(texts)  # Early releases have no codes.
+        codes = _strings(reply.get("codes"))
         for reason in zip(codes, texts, strict=False):
             givers.setdefault(reason, []).append(str(server))
 

@@ -68,7 +68,7 @@ ACLS = (
     CommandSpec(
         name="ACL ADD",
         kind="write",
-        text="Allow or deny operations on a resource, for brokers that have an authorizer.",
+        text="Allow or deny operations on a resource.",
         command=AddAcls,
         joint=(
             JointField(
@@ -122,6 +122,8 @@ ACLS = (
         notes=(
             "One ACL is created for each operation. If any is refused, none is added. ACLs that already exist "
             "are skipped.",
+            "Brokers enforce ACLs only if they have an authorizer. The nodes enforce them for the requests that "
+            "brokers forward, even without one: see docs/kafka.md#authorization.",
             "A DENY with a name that looks mistyped needs override-policy=true.",
         ),
         examples=(

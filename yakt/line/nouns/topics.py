@@ -48,7 +48,7 @@ TOPICS = (
             Option(
                 key="replication",
                 type=Integer(-1, REPLICAS_MAX),
-                text="the replication factor (default: from the configuration)",
+                text="the replication factor (default: the setting default_replication, or 3; 1 without Kafka brokers)",
             ),
             Option(
                 key="assignment",
