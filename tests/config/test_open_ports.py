@@ -8,6 +8,7 @@ import attrs
 import pytest
 
 from tests.config.samples import OPEN, SMALL, TLS
+from tests.support import manual
 from yakt.cli import main
 from yakt.config.exposure import port_warnings, unchosen_exposure
 from yakt.config.file import load_config, parse_config
@@ -59,6 +60,15 @@ def test_an_open_port_is_refused_until_the_named_line_is_written(text, who, line
     chosen = parse_config(with_line(text, line), "f")
     assert unchosen_exposure(chosen) is None
     assert parse_config(format_config(chosen), "f") == chosen
+
+
+@pytest.mark.parametrize("text", [TLS + '[kafka]\nlisten = "0.0.0.0:7401"\n', TLS + SASL, SMALL])
+def test_a_cluster_in_use_is_sent_to_the_steps_of_the_manual(text):
+    """tests/kafka/real/test_secure_cluster.py takes those steps beside real brokers."""
+    for_new_cluster, for_cluster_in_use = refusal_of(text).split("If it is in use")
+    assert "If the cluster is new" in for_new_cluster
+    heading, page = re.search(r'"(.+)" in docs/(\S+\.md)', for_cluster_in_use).groups()
+    assert "For a cluster that is already in use" in manual.section(page, heading)
 
 
 def test_the_advice_that_secures_a_node_ends_the_refusal():

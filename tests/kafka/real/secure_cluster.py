@@ -34,11 +34,17 @@ def filled_in(text: str, words: Mapping[str, str]) -> str:
     return text
 
 
-def secure_broker(broker: BrokerProcess, certs: Path, mechanism: str) -> None:
-    """Have a broker follow the manual. It logs in at the nodes with this mechanism."""
+def write_keystore(broker: BrokerProcess, certs: Path) -> Path:
+    """Join a broker's key with its certificate."""
     store = certs / f"broker{broker.id}.keystore"
     store.touch(mode=0o600)
     store.write_text("".join(store.with_suffix(suffix).read_text() for suffix in (".key", ".pem")))
+    return store
+
+
+def secure_broker(broker: BrokerProcess, certs: Path, mechanism: str) -> None:
+    """Have a broker follow the manual. It logs in at the nodes with this mechanism."""
+    store = write_keystore(broker, certs)
     words = {f"{HOST}:9092": broker.address, "certs/": f"{certs}/", "…": PASSWORDS["broker"]}
     lines = filled_in(BROKER + BROKER_WITH_PASSWORD, {"broker11.keystore": store.name, **words}).splitlines()
     if mechanism == "PLAIN":
