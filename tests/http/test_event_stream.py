@@ -103,6 +103,20 @@ def test_events_have_the_time_of_the_change(nodes: Nodes) -> None:
 
 
 @pytest.mark.processes
+def test_on_request_an_event_says_who_made_its_change_as_the_history_does(nodes: Nodes) -> None:
+    node, name = nodes.leader(), f"asked-{next(_serial)}"
+    since = node.get("/status").body["applied"]
+    [written] = node.lines(f"ACL ADD topic/{name} principal=User:bob operation=READ,WRITE by=ann reason=audit")
+    path = f"/v1/watch?since={since}&kind=acl"
+    events = [json.loads(event["data"]) for event in read_events(node.port, f"{path}&origin=true", 2)]
+    assert events[::-1] == node.lines(f"HISTORY cluster say=true limit=2 at={written['offset'] + 1}")[:2]
+    assert {(one["by"], one["reason"], one["last_offset"]) for one in events} == {("ann", "audit", written["offset"])}
+    assert "by" not in json.loads(read_events(node.port, path, 1)[0]["data"])
+    assert node.get(f"{path}&origin=yes").status == 400
+    node.lines(f"ACL DELETE topic/{name}")
+
+
+@pytest.mark.processes
 def test_a_browser_whose_offset_is_past_the_end_is_told_so_in_the_stream(nodes: Nodes) -> None:
     """After an error status it would never connect again: the live page stayed silent when `yakt dev` was restarted."""
     (event,) = read_events(nodes[0].port, "/v1/watch", 1, {**STREAM, "Last-Event-ID": "99999999"})

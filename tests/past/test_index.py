@@ -24,7 +24,7 @@ from yakt.metadata.queries import ReadHistory
 from yakt.metadata.request import Options
 from yakt.metadata.tags import OriginReader
 from yakt.past import history, index, log_queries, pieces, selected
-from yakt.past.log_rows import who
+from yakt.past.log_rows import operation_pairs
 from yakt.queries.history_filter import HistoryFilter
 from yakt.queries.in_words import in_words
 from yakt.queries.selection import Selection
@@ -44,7 +44,7 @@ def plain_history(client: Client, subject: str) -> list[tuple[int, Pairs, str]]:
         [batch] = store.read(start, end, 1)
         records = [] if batch.control else decode_batch(batch.body)
         changes = image.replay(start, batch.leader_epoch, 1, records) if records else ()
-        senders = list(map(who, map(OriginReader().next, records)))
+        senders = list(map(operation_pairs, OriginReader().operations(records, start)))
         shown = [one for one in changes if (not one.implied if about is None else about.shows(one))]
         found += [(one.offset, with_sender(one, senders[one.offset - start]), in_words(one)) for one in shown]
         start = batch.end_offset

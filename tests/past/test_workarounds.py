@@ -32,7 +32,7 @@ READS = (
     "DIFF 3 {end}",
     "TIMELINE parts=1",
 )
-OFFSETS = {"offset", "to", "next", "high_watermark", "before_last"}
+OFFSETS = {"offset", "to", "next", "high_watermark", "before_last", "last_offset"}
 
 
 async def answers(client, lines):

@@ -103,6 +103,16 @@ def test_a_replica_that_was_moved_away_is_not_described_as_lagging(cluster: Clus
     assert said(cluster, c.ReassignPartition("orders", 0, (3, 1))) == ["orders:0 is now on brokers 3 and 1"]
 
 
+def test_events_say_where_a_reassignment_starts_and_ends(cluster: Cluster) -> None:
+    cluster.broker(4)
+    cluster.told.clear()
+    cluster.do(c.ReassignPartition("orders", 0, (3, 1, 2, 4)))
+    cluster.do(c.FenceBroker(2))
+    cluster.do(c.ReassignPartition("orders", 0, (3, 1)))
+    changes = [change for change in cluster.told if change.kind == "partition"]
+    assert [describe_event(change).get("reassigned") for change in changes] == [True, None, True]
+
+
 def test_rows_of_events(cluster: Cluster) -> None:
     cluster.do(c.FenceBroker(3))
     partition, broker = cluster.told

@@ -38,7 +38,7 @@ KIND_OF_RECORD = {
     "ClientQuotaRecord": "quota", "UserScramCredentialRecord": "scram", "AccessControlEntryRecord": "acl",
     "DelegationTokenRecord": "token",
 }  # fmt: skip
-NOT_OF_THE_ENTITY = ("_", "event", "offset", "more", "time", "say")
+NOT_OF_THE_ENTITY = ("_", "event", "offset", "more", "reassigned", "time", "say")
 DERIVED = ("demoted",)
 """A list takes this from the broker's configs, so it changes without an event of the broker."""
 IDLE_S = 0.01

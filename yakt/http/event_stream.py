@@ -21,6 +21,7 @@ from yakt.http.problems import bad_field, bad_value, problem_of, unknown_name
 from yakt.line.arguments import OffsetOrTime, parse_integer
 from yakt.line.declarations import COMMANDS
 from yakt.line.replies import format_json
+from yakt.metadata.answers import Pairs, with_origin
 from yakt.metadata.moments import Moment
 from yakt.metadata.queries import FindTimes
 from yakt.node.interface import MetadataService, Watcher, WatchEvent
@@ -38,7 +39,7 @@ HEADERS = {
     "x-accel-buffering": "no",  # nginx passes on each event at once
 }
 
-PARAMETERS = ("since", "kind", "match", "timeout", "client")
+PARAMETERS = ("since", "kind", "match", "origin", "timeout", "client")
 
 StreamItem: TypeAlias = WatchEvent | RefusedError
 """A change, or why there will be no more."""
@@ -79,6 +80,9 @@ class EventStreams:
         assert kinds is not None
         if kind is not None and kind not in kinds.type.choices:
             raise bad_field("kind", f"must be one of {', '.join(kinds.type.choices)}")
+        origin = request.take_parameter("origin")
+        if origin not in (None, "true", "false"):
+            raise bad_value("origin", "must be true or false", origin)
         unknown = next((key for key in request.parameters if key != "timeout"), None)
         if unknown is not None:
             raise unknown_name(unknown, PARAMETERS, "parameter")
@@ -218,10 +222,13 @@ class EventStream(Response):
 
     async def _format(self, events: Sequence[WatchEvent]) -> str:
         offsets = tuple(dict.fromkeys(event.offset for event in events))
-        found = (await self._request.run_for_node(FindTimes(offsets))).pairs["times"]
+        with_origins = self._request.route_parameters.get("origin") == "true"
+        answer = await self._request.run_for_node(FindTimes(offsets, with_origins))
+        found = answer.pairs["times"]
         assert isinstance(found, list)
         times = dict(zip(offsets, found, strict=True))
-        return "".join(format_event(event, times[event.offset]) for event in events)
+        origins = {offset: row.pairs for offset, row in zip(offsets, answer.rows, strict=with_origins)}
+        return "".join(format_event(event, times[event.offset], origins.get(event.offset)) for event in events)
 
 
 async def _send_text(send: Send, text: str) -> None:
@@ -239,13 +246,14 @@ async def _cancel_after(event: trio.Event, scope: trio.CancelScope) -> None:
     scope.cancel()
 
 
-def format_event(event: WatchEvent, time_ms: int) -> str:
+def format_event(event: WatchEvent, time_ms: int, origin: Pairs | None = None) -> str:
     """One event. Its data is a JSON object with the change as the line protocol shows it, also in words (`say`).
 
-    `time_ms` is when the change was made, in ms since 1970. The id is the last offset whose events are complete,
-    so a client that resumes among the events of one record gets all of them again.
+    `time_ms` is when the change was made, in ms since 1970, and `origin` says by whom. The id is the last offset whose
+    events are complete, so a client that resumes among the events of one record gets all of them again.
     """
-    pairs = {"_": event.kind, "offset": event.offset, "time": time_ms, **event.pairs, "say": event.say}
+    change = with_origin(event.pairs, origin) if origin else event.pairs
+    pairs = {"_": event.kind, "offset": event.offset, "time": time_ms, **change, "say": event.say}
     event_id = event.offset - 1 if "more" in event.pairs else event.offset
     return f"id: {event_id}\nevent: {event.kind}\ndata: {format_json(pairs)}\n\n"
 

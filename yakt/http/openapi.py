@@ -166,6 +166,12 @@ def _plain() -> dict[str, Json]:
             "schema": TEXT,
         },
         {
+            "name": "origin",
+            "in": "query",
+            "description": "true: each event also says who made the change and why, as in HISTORY",
+            "schema": {"type": "boolean"},
+        },
+        {
             "name": "Last-Event-ID",
             "in": "header",
             "description": "the id of the last event received; browsers send it when they reconnect",

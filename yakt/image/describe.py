@@ -178,10 +178,19 @@ def describe_event(change: Change) -> Pairs:
     """As `describe`, for the feeds that follow the log record by record.
 
     The record of a new topic precedes those of its partitions, so their number and replication factor are left out.
+    A change that starts, alters or ends the reassignment of a partition has `reassigned=true`.
     """
     if change.kind == "topic" and change.row is not None:
         return {"name": change.row.name, "id": format_uuid(change.row.id)}
+    if change.kind == "partition" and _is_reassigned(change.old, change.row):
+        return {**describe(change), "reassigned": True}
     return describe(change)
+
+
+def _is_reassigned(old: PartitionRow | None, new: PartitionRow | None) -> bool:
+    if old is None or new is None or old.is_deleted or new.is_deleted:
+        return False
+    return old.replicas != new.replicas or old.adding != new.adding or old.removing != new.removing
 
 
 def describe(change: Change) -> Pairs:

@@ -31,3 +31,9 @@ class Answer(msgspec.Struct, gc=False):
 
 
 Result: TypeAlias = Answer | RefusedError
+
+
+def with_origin(event: Pairs, origin: Pairs) -> Pairs:
+    """The pairs of an event, followed by those that say who caused it. An ACL has a `principal` of its own, so its
+    author is `by_principal`."""
+    return event | {f"by_{key}" if key in event else key: value for key, value in origin.items()}

@@ -289,10 +289,12 @@ class ReadLog(msgspec.Struct, frozen=True, gc=False):
 class FindTimes(msgspec.Struct, frozen=True, gc=False):
     """The answer's `times` has the time in ms at which the record at each of these offsets was appended.
 
-    For records that are no longer kept, it is the time of the first one that is.
+    For records that are no longer kept, it is the time of the first one that is. With `with_origins`, the answer also
+    has a row for each offset, with what HISTORY says about the operation of that record.
     """
 
     offsets: tuple[int, ...]
+    with_origins: bool = False
 
 
 class FindOffset(msgspec.Struct, frozen=True, gc=False):

@@ -22,7 +22,7 @@ from yakt.node.errors import failed_to_answer, read_only
 from yakt.node.log_view import LogView
 from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, snapshot_row, verify_snapshot
 from yakt.past import log_queries, missing_past
-from yakt.past.log_rows import rows_of
+from yakt.past.log_rows import operation_pairs, rows_of
 from yakt.queries.explain import type_
 from yakt.queries.quorum_outlook import tolerance
 
@@ -68,8 +68,10 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
         case queries.ReadLog(start=start, limit=limit):
             await view.confirm(request.options)
             return await read_log(view, start, limit)
-        case queries.FindTimes(offsets=offsets):
-            return Answer({"times": await view.times.of(offsets, view.present.image)})
+        case queries.FindTimes(offsets=offsets, with_origins=with_origins):
+            times = await view.times.of(offsets, view.present.image)
+            operations = await view.operations.of(offsets) if with_origins else []
+            return Answer({"times": times}, [Row("origin", operation_pairs(one)) for one in operations])
         case queries.FindOffset(time_ms=time_ms):
             await view.confirm(request.options)
             return Answer({"offset": await view.times.first_at(time_ms, view.present.end_offset)})

@@ -36,6 +36,7 @@ from yakt.node.replica.request_groups import ReadGroup, WriteGroup
 from yakt.node.snapshots import SnapshotsOnRequest
 from yakt.past.history import History, Present
 from yakt.past.log_rows import describe_offset
+from yakt.past.record_operations import RecordOperations
 from yakt.past.record_times import RecordTimes
 from yakt.past.service_store import ServiceStore
 from yakt.past.timeline import Timeline
@@ -71,10 +72,12 @@ class LogView(ABC):
     """If set, SNAPSHOT READ is refused with this message, because its clients must not get the log's secrets."""
     started_at: float = attrs.Factory(trio.current_time)
     times: RecordTimes = attrs.field(init=False)
+    operations: RecordOperations = attrs.field(init=False)
     timeline: Timeline = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:
         self.times, self.timeline = RecordTimes(self.store), Timeline(self.store, self.history)
+        self.operations = RecordOperations(self.store)
 
     # --- reads
 

@@ -421,12 +421,12 @@ class History:
                 for records, values in decode_pieces(batch.body, PIECE_RECORDS, lenient=image.is_lenient):
                     if at >= end_offset:
                         break
-                    whose = [origins.next(record) for record in records]
+                    operations = origins.operations(records, at)
                     del records[max(0, end_offset - at) :]
                     changes = image.replay(
                         at, batch.leader_epoch, time_ms, records, values, goes_on=at != batch.base_offset
                     )
-                    steps.append(Step(at, time_ms, changes, whose, image.end_offset == batch.end_offset))
+                    steps.append(Step(at, time_ms, changes, operations, image.end_offset == batch.end_offset))
                     at += len(records)
                     await self._grew(len(records))
                 for step in steps:
@@ -446,6 +446,6 @@ def _without_rows(changes: list[Change]) -> list[Change]:
 
 def _between(step: Step, since: int, end_offset: int) -> Step:
     """The step with only the changes in `[since, end_offset)`."""
-    if since <= step.base_offset and step.base_offset + len(step.origins) <= end_offset:
+    if since <= step.base_offset and step.base_offset + len(step.operations) <= end_offset:
         return step
     return attrs.evolve(step, changes=[change for change in step.changes if since <= change.offset < end_offset])

@@ -16,7 +16,7 @@ from yakt.image.lookups import config_resource, find_broker, find_partition, fin
 from yakt.image.reported import reported
 from yakt.image.tables import Change
 from yakt.metadata import errors
-from yakt.metadata.answers import Answer, Pairs, Result, Row
+from yakt.metadata.answers import Answer, Pairs, Result, Row, with_origin
 from yakt.metadata.entities import CLUSTER, Entity, TopicPartition
 from yakt.metadata.queries import (
     Blame,
@@ -33,7 +33,7 @@ from yakt.metadata.queries import (
 from yakt.metadata.request import Options, Request
 from yakt.metadata.rows import DEFAULT_ENTITY, TOPIC_CONFIG
 from yakt.past.history import History
-from yakt.past.log_rows import who
+from yakt.past.log_rows import operation_pairs
 from yakt.past.missing_past import no_change_found
 from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.selected import Step
@@ -202,8 +202,7 @@ def _is_seen(change: Change, viewer: Viewer) -> bool:
 def _row(step: Step, change: Change, *, say: bool) -> Row:
     """A change as WATCH shows it, with its time, and who sent the command and why, as far as that is known."""
     pairs: Pairs = {"offset": change.offset, "time": step.time_ms, **describe_event(change)}
-    for key, value in who(step.origin(change.offset)).items():
-        pairs[f"by_{key}" if key in pairs else key] = value  # an ACL has a principal of its own
+    pairs = with_origin(pairs, operation_pairs(step.operation(change.offset)))
     if say:
         pairs["say"] = in_words(change)
     return Row(change.kind, pairs)

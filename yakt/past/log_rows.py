@@ -9,7 +9,7 @@ from yakt.ids import Offset
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Row
 from yakt.metadata.codec import decode_pieces, kind_of, shown_record
-from yakt.metadata.tags import OriginReader, OriginTag, plain_tags
+from yakt.metadata.tags import Operation, OriginReader, OriginTag, plain_tags
 from yakt.past.service_store import ServiceStore
 from yakt.queries.explain import duration
 from yakt.wire.batch import timestamp_ms
@@ -63,6 +63,11 @@ def origin_pairs(batch: RecordBatch, offset: int) -> Pairs:
 def who(origin: OriginTag | None) -> Pairs:
     """Who sent a command, and why, as far as it is known."""
     return {} if origin is None else {key: value for key in WHO if (value := getattr(origin, key))}
+
+
+def operation_pairs(operation: Operation | None) -> Pairs:
+    """Who sent a command and why, and `last_offset`, which all changes of its operation share."""
+    return {} if operation is None else {**who(operation.origin), "last_offset": operation.last_offset}
 
 
 def _row(batch: RecordBatch, i: int, kind: str, time_ms: int, asked: Pairs, fields: dict[str, object]) -> Row:

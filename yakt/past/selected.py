@@ -21,7 +21,7 @@ from yakt.metadata.records import (
     NoOpRecord,
     Record,
 )
-from yakt.metadata.tags import ORIGIN, OriginTag
+from yakt.metadata.tags import ORIGIN, Operation
 from yakt.past.index import READ_BYTES, PastIndex
 from yakt.past.memory_room import check_room
 from yakt.past.pieces import Piece, keys_in
@@ -44,13 +44,13 @@ class Step:
     base_offset: int
     time_ms: int
     changes: Sequence[Change]
-    origins: Sequence[OriginTag | None]
+    operations: Sequence[Operation | None]
     ends_batch: bool
 
-    def origin(self, offset: int) -> OriginTag | None:
-        """Who sent the command of the record at `offset`; None if it is not known."""
+    def operation(self, offset: int) -> Operation | None:
+        """The operation that wrote the record at `offset`; None if it is not known."""
         place = offset - self.base_offset
-        return self.origins[place] if 0 <= place < len(self.origins) else None
+        return self.operations[place] if 0 <= place < len(self.operations) else None
 
 
 @attrs.define(eq=False)
@@ -105,7 +105,7 @@ class SelectedReader:
                     self._check_room(wanted)
                     time_ms = timestamp_ms(batch.body)
                     if changes := image.replay(at, batch.leader_epoch, time_ms, wanted, goes_on=True):
-                        held.append(Step(at, time_ms, changes, list(map(origins.next, records)), False))
+                        held.append(Step(at, time_ms, changes, origins.operations(records, at), False))
                     await budget.wait(budget.BULK)
         image.skip(end_offset, image.epoch)
         for step in held:
