@@ -10,7 +10,16 @@ from types import SimpleNamespace
 import pytest
 
 from tests.http.nodes import open_nodes, run_nodes, until
-from tests.page.views import BROKERS, GREEN, ORDERS, ask_about_loss, run, serving, wait_until_nothing_is_green
+from tests.page.views import (
+    BROKERS,
+    GREEN,
+    ORDERS,
+    ask_about_loss,
+    await_reports,
+    run,
+    serving,
+    wait_until_nothing_is_green,
+)
 from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.secure import secured
 
@@ -38,12 +47,6 @@ def hold(page, word):
     held = []
     page.route("**/v1/lines", lambda route: held.append(route) if word in route.request.post_data else route.fallback())
     return held
-
-
-def await_reports(page, count):
-    """Wait until the page has got so many more reports from its node."""
-    for _ in range(count):
-        page.wait_for_event("requestfinished", lambda request: "STATUS" in (request.post_data or ""))
 
 
 def test_no_list_is_green_once_the_totals_show_a_problem_that_it_lacks(node, show):
@@ -279,6 +282,8 @@ def test_opened_files_claim_only_what_their_log_shows_and_recover_from_a_restart
         expect(page.locator("#verdict h1")).to_have_text("No broker or partition had a problem")
         expect(page.locator("#verdict .more")).to_contain_text("does not show whether the quorum was working")
         expect(page.locator("dialog .facts .state")).to_have_css("color", GREEN)
+        written = re.search(r"written on (.*?)\. ", page.locator("#verdict .more").inner_text())[1]
+        expect(page.locator("dialog .freshness")).to_contain_text(f"As of the end of the log, {written}.")
     expect(page.locator(".freshness")).to_contain_text("YAKt has not responded")
     wait_until_nothing_is_green(page)
     headline = ask_about_loss(page)

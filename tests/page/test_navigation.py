@@ -118,3 +118,59 @@ def test_the_chosen_time_is_shown_with_its_zone_and_a_bar_shows_the_state_after_
             expect(page.get_by_role("slider")).to_have_value(str(place + 1 + step))
         shown = datetime.fromtimestamp(spans[place + 2]["time"] / 1000, UTC)
         expect(page).to_have_url(re.compile(f"time={shown:%Y-%m-%dT%H:%M:%S}"))
+
+
+@pytest.mark.parametrize("height", [900, 3000])
+def test_each_click_on_earlier_is_a_step_while_the_mouse_rests(node, show, height):
+    """The verdict above the button changes its height. In the taller window, the page cannot scroll."""
+    page = show(node, viewport={"width": 1400, "height": height})
+    expect(page.locator("#verdict h1")).to_contain_text("under min ISR")
+    expect(page.locator("#topics tbody tr").first).to_be_visible()
+    button = page.get_by_role("button", name="Earlier")
+    box = button.bounding_box()
+    page.mouse.move(box["x"] + 20, box["y"] + 4)
+    offset = node.lines("STATUS")[0]["applied"]
+    heights = {page.locator("#verdict").bounding_box()["height"]}
+    for clicks in (1, 1, 1, 3):
+        for _ in range(clicks):
+            offset = node.lines(f"TIMELINE parts=1 at={offset}")[-1]["before_last"]
+        page.mouse.click(box["x"] + 20, box["y"] + 4, click_count=clicks)
+        expect(page.locator("#verdict .more")).to_contain_text(f"before offset {offset},")
+        assert button.bounding_box() == pytest.approx(box, abs=1)
+        heights.add(page.locator("#verdict").bounding_box()["height"])
+    assert len(heights) > 1
+
+
+def test_the_short_last_page_of_a_list_is_in_view(node, show):
+    added = range(21, 46)
+    run(node, *(f"BROKER REGISTER {one} host=b port=9092 session=3600000 alive=true" for one in added))
+    page = show(node, viewport={"width": 1400, "height": 600})
+    rows = page.locator("#brokers tbody tr")
+    expect(rows).to_have_count(25)
+    button = page.locator("#brokers").get_by_role("button", name="Next")
+    button.evaluate("(button) => button.scrollIntoView({ block: 'center' })")
+    page.evaluate("document.documentElement.style.overflowAnchor = 'none'")  # Chromium's own choice of an anchor varies
+    button.press("Enter")
+    expect(rows).to_have_count(5)
+    for element in (rows.first, button):
+        expect(element).to_be_in_viewport(ratio=1)
+    run(node, *(f"BROKER UNREGISTER {one}" for one in added))
+
+
+def test_a_long_name_leaves_room_for_the_rest_of_the_dialog(node, show):
+    page = show(node, f"/#topic/{'w' * 249}", viewport={"width": 390, "height": 500})
+    expect(page.locator("dialog .freshness")).to_contain_text("Follows the cluster")
+    assert page.locator("dialog .top").bounding_box()["height"] < page.locator("dialog").bounding_box()["height"] / 3
+
+
+def test_a_selection_that_ends_outside_the_dialog_does_not_close_it(node, show):
+    page = show(node, "/#topic/orders")
+    expect(page.locator("dialog .changes")).to_be_visible()
+    page.locator("dialog .facts .mono").first.hover()
+    page.mouse.down()
+    page.mouse.move(5, 450, steps=3)
+    page.mouse.up()
+    assert page.evaluate("getSelection().toString()")
+    assert page.get_by_role("dialog").is_visible()
+    page.mouse.click(5, 450)
+    expect(page.get_by_role("dialog")).to_be_hidden()

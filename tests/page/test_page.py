@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from tests.http.nodes import Nodes, open_nodes, until
+from tests.page.views import let_time_pass
 
 pytestmark = pytest.mark.processes
 
@@ -94,6 +95,22 @@ def test_events_of_one_operation_are_grouped_by_their_order(cluster: Nodes, show
         }"""
     )
     assert groups == [[13], [12], [10, 11], [9, 8], [7, 6], [4], [1, 2, 3]]
+
+
+def test_only_operations_that_change_nothing_but_partitions_share_a_line(cluster: Nodes, show: Any) -> None:
+    """All are in one batch: two ISR changes, a fencing that changes no partition, an ISR change, another fencing."""
+    groups = show(cluster[0]).evaluate(
+        """async () => {
+          const { withEvent } = await import('/page/groups.js');
+          const event = (kind, offset, lastOffset) =>
+            ({ kind, offset, lastOffset, time: 5, name: offset, isFenced: kind === 'broker' });
+          return [
+            event('partition', 1, 1), event('partition', 2, 2), event('broker', 3, 3), event('partition', 4, 4),
+            event('partition', 5, 6), event('broker', 6, 6),
+          ].reduce(withEvent, []).map(({ head, changed }) => [head.offset, ...changed.map((one) => one.offset)]);
+        }"""
+    )
+    assert groups == [[6, 5], [4], [3], [1, 2]]
 
 
 def test_a_fenced_broker_is_told_in_words_and_explained_on_click(cluster: Nodes, show: Any) -> None:
@@ -193,6 +210,7 @@ def test_throttles_are_folded_shown_with_the_moves_and_a_problem_afterwards(clus
     page.keyboard.press("Escape")
 
     leader.lines("PARTITION CANCEL slow:0")
+    let_time_pass(page, minutes=6)
     expect(page.locator("#problems")).to_contain_text("A replication throttle is set without a reassignment")
     for broker in (11, 18):
         advice = page.locator("#problems code").filter(has_text=f"broker/{broker}").inner_text()

@@ -1,17 +1,21 @@
 """The time line, histories and forecasts on the page."""
 
+import json
 import re
 import subprocess
 import sys
 import tarfile
+from bisect import bisect_left
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from tests.http.nodes import Node, open_nodes, run_nodes, until
+from tests.http.nodes import Node, open_nodes, request, run_nodes, until
+from tests.page.views import BROKERS, ORDERS, run, serving
 from tests.support.aged import WEEK_HOURS, write_aged
 from yakt.lab.dev.configs import dev_configs
 
@@ -71,6 +75,7 @@ def test_the_history_of_a_broker_has_the_newest_change_first(node: Node, show: A
     fenced.locator("a.when").click()
     expect(dialog.locator(".facts")).to_contain_text("fenced")
     expect(dialog.locator(".past-note")).to_contain_text("You are viewing the past")
+    expect(dialog.locator(".freshness")).to_contain_text(re.compile(r"As of \d+ \w+, \d\d:"))
 
 
 def test_what_the_loss_of_a_rack_or_a_broker_would_do(node: Node, show: Any) -> None:
@@ -96,8 +101,8 @@ def test_a_directory_of_kafka_is_read_only_and_has_a_past(show: Any, tmp_path: P
     command = [sys.executable, "-m", "yakt", "open", str(tmp_path / "3.9.1-rich"), "--http", "127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         try:
-            serving = next(line for line in process.stdout or () if "serving: " in line)
-            page = show(SimpleNamespace(port=int(serving.rpartition(":")[2])))
+            line = next(line for line in process.stdout or () if "serving: " in line)
+            page = show(SimpleNamespace(port=int(line.rpartition(":")[2])))
             expect(page.locator("#served")).to_have_text(re.compile("^Read-only.*3.9.1-rich$"))
             expect(page.locator("#verdict .more")).to_contain_text("This is the end of the log")
             expect(page.locator("#quorum")).to_be_hidden()
@@ -143,3 +148,38 @@ def test_the_time_line_of_a_trimmed_log_by_mouse_and_by_time(show: Any, tmp_path
         expect(page.locator("#topics tbody th")).to_have_text(["early", "late"])
         page.locator("#topics").get_by_role("link", name="early").click()
         expect(page.locator(".explanation")).to_contain_text("raise retention_ms in [log]")
+
+
+def test_the_needle_stands_at_the_chosen_time_of_a_quiet_period(show, tmp_path):
+    with open_nodes(tmp_path, count=1) as nodes:
+        [node] = nodes.all
+        run(node, *BROKERS, ORDERS)
+
+        def await_records(count):
+            end = node.lines("STATUS")[0]["applied"] + count
+            until(lambda: node.lines("STATUS")[0]["applied"] >= end)
+
+        # While an observer fetches, the leader writes a record without a change twice a second.
+        with serving("follow", str(node.config.kafka.listen), "--line", "127.0.0.1:0"):
+            await_records(2)
+            quiet_ms = node.lines("SUMMARY")[-1]["time"] + 100
+            await_records(2)
+            run(node, "TOPIC CREATE late")
+        node.stop()
+
+    # The log of a stopped node does not grow, so the page gets the same timeline as this test.
+    with serving("open", str(node.config.node.data)) as reader:
+        time = datetime.fromtimestamp(quiet_ms / 1000, UTC).isoformat(timespec="milliseconds")
+        page = show(reader, f"/?at={time.replace('+00:00', 'Z')}")
+        expect(page.locator("#topics tbody th")).to_have_text(["orders"])
+        *spans, _ = map(json.loads, request(reader.port, "POST", "/v1/lines", b"TIMELINE parts=120").body.splitlines())
+        place = bisect_left([span["time"] for span in spans], quiet_ms)
+        expect(page.get_by_role("slider")).to_have_value(str(place + 1))
+
+
+@pytest.mark.parametrize("time", ["2099-01-01T12:00:00Z", "2099-01-01T12:00:00"])
+def test_a_time_in_the_future_is_not_taken_for_the_past(node, show, time):
+    page = show(node, f"/?at={time}")
+    expect(page.locator("#time-text")).to_contain_text("That moment is still to come: 1 Jan 2099")
+    expect(page.locator("#past")).not_to_contain_text("You are viewing the past")
+    expect(page.locator("#verdict .more")).to_contain_text("Active controller")

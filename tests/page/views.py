@@ -1,6 +1,7 @@
 """What the tests of the page share: a small cluster, ways to open it, and what counts as green."""
 
 import contextlib
+import json
 import subprocess
 import sys
 from types import SimpleNamespace
@@ -51,3 +52,37 @@ def serving(*words, port=0):
             yield SimpleNamespace(port=int(line.rpartition(":")[2]), process=process)
         finally:
             process.terminate()
+
+
+def note_texts(page, selector):
+    """Return a function that gives every text that the elements have had since this call, however briefly."""
+    texts = page.evaluate_handle(
+        """(selector) => {
+          const texts = new Set();
+          const note = () => document.querySelectorAll(selector).forEach((one) => texts.add(one.textContent));
+          new MutationObserver(note).observe(document.body, { subtree: true, childList: true, characterData: true });
+          note();
+          return texts;
+        }""",
+        selector,
+    )
+    return lambda: texts.evaluate("(texts) => [...texts]")
+
+
+def let_time_pass(page, minutes):
+    """From now on, the node's answers to the page have a clock that is so much later."""
+
+    def answer_later(route):
+        if "QUORUM SHOW" not in route.request.post_data:
+            return route.fallback()
+        rows = [json.loads(line) for line in route.fetch().text().splitlines()]
+        rows[-1]["time"] += minutes * 60_000
+        return route.fulfill(body="".join(f"{json.dumps(row)}\n" for row in rows))
+
+    page.route("**/v1/lines", answer_later)
+
+
+def await_reports(page, count):
+    """Wait until the page has got so many more reports from its node."""
+    for _ in range(count):
+        page.wait_for_event("requestfinished", lambda request: "STATUS" in (request.post_data or ""))

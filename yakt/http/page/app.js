@@ -1,11 +1,11 @@
 // Draws each part of the page, and handles clicks and keys.
 
-import { feedView } from "./changes.js";
+import { changePager, feedView, shownFeed } from "./changes.js";
 import { drawCharts, dropCharts } from "./charts.js";
 import { drawDialog, openHash } from "./dialog.js";
 import { patch } from "./dom.js";
 import { isFeedInterrupted, showWaiting } from "./feed.js";
-import { keepingFocus } from "./focus.js";
+import { keepingFocus, keepingPlace } from "./focus.js";
 import { doubtAbout, isOutdated, mark, refresh } from "./freshness.js";
 import { lists, turn } from "./lists.js";
 import { quorum, start } from "./live.js";
@@ -43,17 +43,28 @@ function draw() {
   patch(body("quorum"), quorumView(state));
   patch(body("topics"), topicsView(state, (next) => turn(state.topics.after, next)));
   patch(body("brokers"), brokersView(state, (next) => turn(state.brokers.after, next)));
-  const feed = state.past === null ? state.feed : state.pastFeed;
-  if (feedDrawn !== feed) {
-    feedDrawn = feed;
-    byId("feed-title").textContent = state.past === null ? "Latest changes" : "Changes before this moment";
-    patch(body("feed"), feedView(state));
-  }
+  drawFeed();
   byId("past").hidden = state.pastWanted === null && state.past === null;
   patch(byId("past"), pastView(state));
   drawTimeline();
   if (state.past === null) drawCharts(state);
   drawDialog();
+}
+
+function turnFeed(next) {
+  turn(state.older.after, next);
+  if (!state.older.after.length) state.older.feed = null;
+  body("feed").scrollTop = 0;
+}
+
+function drawFeed() {
+  const { older, past } = state;
+  const feed = shownFeed(state);
+  patch(byId("feed-pages"), changePager("changes", older.after, feed.next, turnFeed));
+  if (feed === feedDrawn && !feed.isLoading) return;
+  feedDrawn = feed;
+  byId("feed-title").textContent = feed === older.feed ? "Older changes" : past === null ? "Latest changes" : "Changes before this moment";
+  patch(body("feed"), feedView(state));
 }
 
 /** Mark each section that may be outdated, and say why. Returns the doubt about the page as a whole. */
@@ -133,7 +144,7 @@ byId("theme").addEventListener("click", () => {
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", showTheme);
 
 byId("at-time").title = zoneNote;
-onChange(() => keepingFocus(draw));
+onChange(() => keepingPlace(() => keepingFocus(draw)));
 showTheme();
 followAddress();
 openHash();

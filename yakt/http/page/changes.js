@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { foldThrottles } from "./groups.js";
-import { momentLink } from "./parts.js";
+import { loading, momentLink, pageButton } from "./parts.js";
 import { clock, day, lostPast, many, moment, number } from "./words.js";
 
 /**
@@ -35,9 +35,19 @@ const throttleChanges = (events, count, since) => h("details", {}, h("summary", 
 
 const sentence = ({ about, say }) => (about ? h("a", { href: `#${about.kind}${about.name === undefined ? "" : `/${encodeURIComponent(about.name)}`}` }, say) : say);
 
-export function feedView({ feed, pastFeed, past }) {
-  const shown = past === null ? feed : pastFeed;
+/** Buttons for the pages of a list of changes, if it has several. `after` and `turn` are as for `pager`, and `next` is null on the last page. */
+export const changePager = (what, after, next, turn) =>
+  (after.length > 0 || next !== null) && h("nav", { class: "pages", key: "pages", "aria-label": `Pages of ${what}` }, h("span", {}),
+    pageButton("Newer", after.length > 0, () => turn(null)),
+    pageButton("Older", next !== null, () => turn(next)));
+
+/** The page of the feed that is shown. It stays until the next one is loaded. */
+export const shownFeed = ({ feed, pastFeed, older, past }) => older.feed ?? (past === null ? feed : pastFeed);
+
+export function feedView(state) {
+  const shown = shownFeed(state);
+  if (shown.isLoading && !shown.groups.length) return loading(state);
   if (shown.groups.length) return changeList(foldThrottles(shown.groups), { isCut: shown.isCut, past: null });
-  const nothing = past === null ? "The log has no changes." : "The log has no changes before this moment.";
-  return h("p", { class: "empty" }, shown.isLoading ? "Loading…" : (shown.error ?? nothing + lostPast(shown.note)));
+  const nothing = shown === state.older.feed ? "The log has no older changes." : state.past === null ? "The log has no changes." : "The log has no changes before this moment.";
+  return h("p", { class: "empty" }, shown.error ?? nothing + lostPast(shown.note));
 }

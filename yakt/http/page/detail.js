@@ -1,14 +1,14 @@
 // Describes the contents of the dialog: facts about one thing, and the answer to a question about it. Pure.
 
 import { withMinIsr } from "./causes.js";
-import { changeList } from "./changes.js";
+import { changeList, changePager } from "./changes.js";
 import { h } from "./dom.js";
 import { lossView, restartView } from "./forecast.js";
 import { groupsOf } from "./groups.js";
-import { link, pageButton, pagerOf, partitionTable, sign, tile, topicCondition } from "./parts.js";
+import { link, pagerOf, partitionTable, sign, tile, topicCondition } from "./parts.js";
 import { unitNote } from "./units.js";
 import { pastView } from "./views.js";
-import { brokerState, brokerStatus, condition, doubtInWords, lostPast, many, number, zoneNote } from "./words.js";
+import { brokerState, brokerStatus, condition, doubtInWords, lostPast, many, moment, number, pastTime, whyMissing, zoneNote } from "./words.js";
 
 /** What can be asked about each kind of thing. The first question is asked when the dialog opens. */
 export const QUESTIONS = {
@@ -43,15 +43,22 @@ export function detailView(state, freshness, actions) {
 
 /** This line is always there and stays in view, so that nothing moves when an answer becomes outdated. */
 function freshnessView(state, { doubt, restS }, { askNow }) {
-  const isLive = state.status && state.past === null && state.status.role !== "reader";
-  const text = doubt === "behind" && restS > 1 ? `Outdated: asking again in ${restS} s.` : doubt ? doubtInWords(state, doubt) : isLive && "Follows the cluster as it changes.";
+  const text = doubt === "behind" && restS > 1 ? `Outdated: asking again in ${restS} s.` : doubt ? doubtInWords(state, doubt) : currency(state);
   return h("p", { class: `freshness${doubt ? " doubt" : ""}`, key: "freshness" }, text, restS > 1 && [" ", h("button", { type: "button", onclick: askNow }, "Ask now")]);
+}
+
+/** Which state the dialog is about. The dialog covers the top of the page, which says so too. */
+function currency(state) {
+  const { status, past, summary, open } = state;
+  if (!status) return null;
+  if (past !== null) return open.kind !== "write" && h("strong", {}, `As of ${moment(pastTime(state))}.`);
+  if (status.role === "reader") return h("strong", {}, `As of the end of the log, ${moment(summary.time)}. The cluster may have changed since.`);
+  return "Follows the cluster as it changes.";
 }
 
 function answerView(state, actions) {
   const { kind, name, asked, answer } = state.open;
-  if (!answer && state.isLost) return h("p", { class: "wait" }, "Waiting for the node…");
-  if (!answer) return h("p", { class: "wait" }, asked === "loss" ? "Checking all partitions…" : "Loading…");
+  if (!answer) return h("p", { class: "wait" }, whyMissing(state) ?? (asked === "loss" ? "Checking all partitions…" : "Loading…"));
   if (!answer.ok) return h("p", {}, answer.pairs.msg ?? answer.pairs.code);
   if (asked === "explain") return answer.rows.map((row) => h("p", { class: /^\s*(Type: |>)/.test(row.text) ? "type" : "" }, row.text));
   if (asked === "history") return historyView(state, actions.turnAnswer);
@@ -60,16 +67,13 @@ function answerView(state, actions) {
 
 function historyView({ open, past }, turn) {
   const { answer, answerAfter, askedAt } = open;
-  const { groups, isCut } = groupsOf(answer);
-  const hasNewer = answerAfter.length > 0;
+  const { groups, isCut, next } = groupsOf(answer);
   const lost = lostPast(answer.pairs.note);
   if (!groups.length) return h("p", {}, `The log has no changes for this ${open.kind}${askedAt === null ? "" : " before this moment"}.${lost}`);
   return [
     h("p", { class: "note", key: "note" }, `Newest first. Select a time to see the state just after that change. ${zoneNote}${lost}`),
     h("div", { class: "changes", key: "list" }, changeList(groups, { isCut, past, namesClients: true })),
-    (isCut || hasNewer) && h("nav", { class: "pages", key: "pages", "aria-label": "Pages of the history" }, h("span", {}),
-      pageButton("Newer", hasNewer, () => turn(null)),
-      pageButton("Older", isCut, () => turn(answer.pairs.next))),
+    changePager("the history", answerAfter, next, turn),
   ];
 }
 

@@ -19,6 +19,7 @@ const AGAIN_MS = 3000; // for answers that also change without a change in the l
 const dialog = document.getElementById("detail");
 let openedFrom = []; // the place of the link that opened the dialog
 let serial = 0;
+let isBackdropPressed = false;
 
 const answer = source({ question, version, load, rest: REST });
 
@@ -138,8 +139,10 @@ dialog.addEventListener("cancel", (event) => {
   event.preventDefault();
   close();
 });
-dialog.addEventListener("click", (event) => {
-  if (event.target === dialog) close();
+// A selection of text that ends on the backdrop is a click on it too.
+dialog.addEventListener("pointerdown", ({ target }) => (isBackdropPressed = target === dialog));
+dialog.addEventListener("click", ({ target }) => {
+  if (target === dialog && isBackdropPressed) close();
 });
 addEventListener("click", ({ target }) => {
   const link = target.closest?.("a[href^='#']");

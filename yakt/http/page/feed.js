@@ -3,6 +3,7 @@
 import { source } from "./freshness.js";
 import { EVENTS_MAX, eventOf, foldThrottles, groupsOf, withEvent } from "./groups.js";
 import { askPatiently } from "./lines.js";
+import { onTravel } from "./moment.js";
 import { changed, state } from "./state.js";
 
 const GROUPS_MAX = 150;
@@ -25,7 +26,7 @@ export function openStream() {
   newest ??= opening - 1;
   if (status.role === "reader" || (stream && stream.readyState !== EventSource.CLOSED)) return; // files do not change
   clearTimeout(timer);
-  const opened = new EventSource(`${location.origin}/v1/watch?since=${newest + 1}`);
+  const opened = new EventSource(`${location.origin}/v1/watch?since=${newest + 1}&origin=true`);
   stream = opened;
   for (const kind of KINDS) opened.addEventListener(kind, (message) => hear(JSON.parse(message.data)));
   opened.addEventListener("open", () => {
@@ -47,10 +48,29 @@ export function openStream() {
 source({ question: () => (opening === null ? null : "earlier changes"), version: () => "", load: readEarlier, rest: 3 });
 
 async function readEarlier(signal) {
-  const [reply] = await askPatiently([`HISTORY cluster say=true limit=${PAST_EVENTS} at=${opening} read=local timeout=60000`], signal);
-  const earlier = groupsOf(reply);
-  state.feed = { ...earlier, groups: foldThrottles([...state.feed.groups, ...earlier.groups]).slice(0, GROUPS_MAX) };
+  const earlier = await readChanges(`at=${opening}`, signal);
+  state.feed = withGroups(earlier, [...state.feed.groups, ...earlier.groups]);
   changed();
+}
+
+source({ question: () => state.older.after.at(-1) ?? null, version: () => "", load: readOlder });
+onTravel(() => (state.older = { after: [], feed: null }));
+
+async function readOlder(signal) {
+  const { older } = state;
+  older.feed = await readChanges(`after=${older.after.at(-1)}`, signal);
+}
+
+async function readChanges(end, signal) {
+  const [reply] = await askPatiently([`HISTORY cluster say=true limit=${PAST_EVENTS} ${end} read=local timeout=60000`], signal);
+  return groupsOf(reply);
+}
+
+/** The feed with the newest of these groups. The others are left to its older pages. */
+function withGroups(feed, all) {
+  const groups = foldThrottles(all);
+  if (groups.length <= GROUPS_MAX) return { ...feed, groups };
+  return { ...feed, groups: groups.slice(0, GROUPS_MAX), isCut: false, next: String(groups[GROUPS_MAX - 1].first) };
 }
 
 /** Whether changes may be missing from the feed, because the stream is interrupted. */
@@ -67,7 +87,9 @@ function reopen(closed) {
 function hear(row) {
   if (row.deleted && row.offset === newest) return; // a partition or config of a deleted topic: the topic's entry says it all
   newest = Math.max(newest, row.offset);
-  add(eventOf(row));
+  const event = eventOf(row);
+  if (event.isOfMove) state.movingMs = event.time;
+  add(event);
 }
 
 /** Add an event of the stream, or one that the page has noticed itself, such as a change of the leader. */
@@ -80,8 +102,7 @@ export function add(event) {
 /** Show what came while the feed was paused. */
 export function showWaiting() {
   if (!waiting.length) return;
-  const groups = foldThrottles(waiting.reduce(withEvent, state.feed.groups));
-  state.feed = { ...state.feed, groups: groups.slice(0, GROUPS_MAX), isCut: state.feed.isCut && groups.length <= GROUPS_MAX };
+  state.feed = withGroups(state.feed, waiting.reduce(withEvent, state.feed.groups));
   waiting = [];
   changed();
 }

@@ -7,7 +7,6 @@ let before = null; // the last QUORUM FIGURES reply, and when it came
 
 /** Begin with the seconds that the leader remembers, so that the charts are not empty when the page is opened. */
 export function addHistory(reply) {
-  if (!reply.ok) return;
   for (const second of reply.rows) addPoint(second.time / 1000, second.counts, reply.pairs.bounds_ms, second.lags);
   before = { ...reply.pairs, at: performance.now() };
   changed();

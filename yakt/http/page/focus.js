@@ -1,4 +1,5 @@
 // Keeps the keyboard's focus near its place when the element that has it is removed, hidden or disabled.
+// Keeps buttons that are pressed repeatedly where they are in the window.
 
 const FOCUSABLE = "a[href], button, input, select, summary, [tabindex]";
 
@@ -27,4 +28,18 @@ export function keepingFocus(draw) {
   draw();
   const isLost = document.activeElement === document.body || (document.activeElement === focused && !focused.getClientRects().length);
   if (place.length && isLost) focusNear(place);
+}
+
+/** Call `draw`, and scroll so that the buttons for steps or pages that the reader is using stay where they were in the window. */
+export function keepingPlace(draw) {
+  const steps = document.querySelector(".steps:hover");
+  const held = steps ?? document.querySelector(".pages:focus-within");
+  const before = held?.getBoundingClientRect();
+  draw();
+  document.body.style.marginTop = "";
+  if (!held?.getClientRects().length || before.bottom < 0 || before.top > innerHeight) return;
+  const shift = () => held.getBoundingClientRect().top - before.top;
+  if (shift()) (held.closest("dialog") ?? window).scrollBy(0, shift());
+  // The steps are near the top of the page, where it may be unable to scroll that far.
+  if (steps && shift()) document.body.style.marginTop = `${-shift()}px`;
 }

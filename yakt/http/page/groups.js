@@ -8,25 +8,45 @@ const THROTTLE_PAUSE_MS = 3_600_000; // after a longer pause, throttle changes g
 
 /**
  * The groups, newest first, with one more event. A group has a `head`, the event that tells what happened, and the partitions
- * that changed with it. An operation's records follow one another in the log and have the same time; those of a broker that is
- * fenced begin with its partitions. A partition that changes twice does so by two operations.
+ * that changed with it. Its records have the offsets from `first` to `last`.
  */
 export function withEvent(groups, event) {
   const [group, ...older] = groups;
-  if (!group || group.head.isThrottle || event.offset !== group.last + 1 || event.time !== group.head.time) return [groupOf(event), ...groups];
-  const isAgain = [group.head, ...group.changed].some((one) => one.name === event.name);
-  if (event.kind === "partition") return isAgain ? [groupOf(event), ...groups] : [grown(group, event), ...older];
-  if (event.kind === "config" && group.head.kind === "topic" && event.about?.name === group.head.about.name) {
-    // The configs of a new topic lie between it and its partitions, which belong to the topic.
-    return [{ ...group, changed: [...group.changed, event], last: event.offset }, ...older];
-  }
-  if (event.kind !== "broker" || !event.isFenced) return [groupOf(event), ...groups];
-  if (group.head.kind === "partition") return [{ ...group, head: event, changed: [group.head, ...group.changed], count: group.count + 1, earlier: group.count + 1, last: event.offset }, ...older];
-  if (group.head.kind !== "broker") return [groupOf(event), ...groups];
-  // The partitions after the previous broker belong to this one.
-  const own = { ...group, changed: group.changed.slice(0, group.earlier), count: group.earlier };
-  const count = group.count - group.earlier;
-  return [{ ...groupOf(event), changed: group.changed.slice(group.earlier), count, earlier: count }, own, ...older];
+  const joined = group && isSameOperation(group, event) && withPart(group, event);
+  const all = joined ? [joined, ...older] : [groupOf(event), ...groups];
+  return event.offset === event.lastOffset ? foldPartitions(all) : all;
+}
+
+/** The records of an operation follow one another in the log and have the same time. */
+function isSameOperation(group, event) {
+  const { head } = group;
+  if (!follows(group, event)) return false;
+  if (head.lastOffset !== undefined || event.lastOffset !== undefined) return head.lastOffset === event.lastOffset;
+  // The log of a Kafka controller does not say where an operation ends. None goes on after a fencing, or changes a partition twice.
+  return !head.isFenced && !has(group, event) && (event.kind !== "broker" || event.isFenced);
+}
+
+const follows = (group, event) => event.offset === group.last + 1 && event.time === group.head.time;
+const has = (group, event) => [group.head, ...group.changed].some((one) => one.name === event.name);
+
+/** The group with a further event of its operation, or null if that event needs a line of its own. */
+function withPart(group, event) {
+  const { head } = group;
+  if (head.isThrottle) return null;
+  if (event.kind === "partition") return grown(group, event);
+  // The configs of a new topic lie between it and its partitions, which belong to the topic.
+  if (event.kind === "config" && head.kind === "topic" && event.about?.name === head.about.name) return { ...group, changed: [...group.changed, event], last: event.offset };
+  // A broker leaves its partitions before it is fenced or unregistered.
+  if (event.kind === "broker" && head.kind === "partition") return { ...group, head: event, changed: [head, ...group.changed], count: group.count + 1, last: event.offset };
+  return null;
+}
+
+/** Joins the two newest groups if they only change different partitions, for one sender. One request can be many operations. */
+function foldPartitions(groups) {
+  const [{ head, changed, count, last }, before, ...older] = groups;
+  const isAlike = head.kind === "partition" && before?.head.kind === "partition" && before.head.who === head.who && before.head.client === head.client;
+  if (!isAlike || !follows(before, head) || has(before, head)) return groups;
+  return [{ ...before, changed: [...before.changed, head, ...changed].slice(0, EVENTS_MAX), count: before.count + 1 + count, last }, ...older];
 }
 
 /**
@@ -46,7 +66,7 @@ export function foldThrottles(groups) {
   return folded;
 }
 
-const groupOf = (event) => ({ head: event, changed: [], count: 0, earlier: 0, last: event.offset });
+const groupOf = (event) => ({ head: event, changed: [], count: 0, first: event.offset, last: event.offset });
 
 const grown = (group, event) => ({
   ...group,
@@ -61,7 +81,8 @@ export function eventOf(row) {
   const user = row._ === "acl" ? row.by_principal : row.principal;
   const who = [row.by && `by ${row.by}`, user, row.reason && `“${row.reason}”`].filter(Boolean).join(", ");
   const key = (row._ === "config" && row.key) || "";
-  return { kind: row._, name: `${row._} ${about?.name ?? row.offset}`, offset: row.offset, time: row.time, say: row.say + unitNote(key, row.value), about, who, client: row.client && `client ${row.client}`, isFenced: row.fenced === true, isThrottle: THROTTLE.test(key) };
+  const isThrottle = THROTTLE.test(key);
+  return { kind: row._, name: `${row._} ${about?.name ?? row.offset}`, offset: row.offset, lastOffset: row.last_offset, time: row.time, say: row.say + unitNote(key, row.value), about, who, client: row.client && `client ${row.client}`, isFenced: row.fenced === true, isThrottle, isOfMove: isThrottle || row.reassigned === true };
 }
 
 /** What the dialog shows for this change, if anything. */
@@ -73,10 +94,20 @@ function subject(row) {
   return null;
 }
 
-/** The groups of a reply to HISTORY that has the newest change first, whether the oldest is incomplete, and why there are none. */
-export const groupsOf = ({ ok, rows, pairs }) => ({
-  groups: rows.map(eventOf).reduceRight(withEvent, []),
-  isCut: pairs.next !== undefined,
-  note: pairs.note,
-  error: ok ? null : `The changes could not be read: ${pairs.msg}.`,
-});
+/**
+ * The `groups` of a reply to HISTORY that has the newest change first. `isCut` says that the oldest may be incomplete, and older
+ * changes are below the offset `next`. `movingMs` is the last time at which a reassignment may have been under way.
+ */
+export function groupsOf({ ok, rows, pairs }) {
+  const events = rows.map(eventOf);
+  const isCut = pairs.next !== undefined;
+  const lastSign = events.find((event) => event.isOfMove) ?? (isCut ? events.at(-1) : null);
+  return {
+    groups: events.reduceRight(withEvent, []),
+    isCut,
+    next: pairs.next ?? null,
+    movingMs: lastSign?.time ?? 0,
+    note: pairs.note,
+    error: ok ? null : `The changes could not be read: ${pairs.msg}.`,
+  };
+}

@@ -6,6 +6,7 @@ import { groupsOf } from "./groups.js";
 import { askPatiently, containing, PAGE, quoted } from "./lines.js";
 import { settle } from "./moment.js";
 import { state } from "./state.js";
+import { moment } from "./words.js";
 
 const PROBLEMS = 100; // of each kind, from which the page tells what each broker has caused
 const MOVES = 20;
@@ -119,6 +120,11 @@ export const lists = source({
   isPatient: () => wantedMoment() !== null, // while the slider moves, only the last of its positions counts
 });
 
+const timeOf = (at) => state.pastWantedMs ?? Date.parse(at);
+
+/** The node answers a time in the future with the end of its log. */
+const isStillToCome = (at, offset) => typeof at === "string" && offset >= state.status.applied && timeOf(at) > Math.max(Date.now(), state.latestMs);
+
 /** The lists come in one request with the totals, so that a moment is shown either whole or not at all. */
 async function load(signal) {
   const at = wantedMoment();
@@ -131,6 +137,10 @@ async function load(signal) {
   if (!summary.ok && (at === null || at === state.past || summary.pairs.code === "FORBIDDEN")) throw new Error(summary.pairs.msg);
   if (!summary.ok) {
     state.pastError = `That moment cannot be shown: ${summary.pairs.msg}.`;
+    return;
+  }
+  if (isStillToCome(at, summary.pairs.offset)) {
+    state.pastError = `That moment is still to come: ${moment(timeOf(at))}.`;
     return;
   }
   totalsOfLists = summary.pairs;

@@ -3,13 +3,16 @@
 import { byWorstCondition, isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
 import { PAGE } from "./lines.js";
-import { brokerStatus, condition, number } from "./words.js";
+import { brokerStatus, condition, number, whyMissing } from "./words.js";
 
 /** A link to a part of this page's address that opens the dialog: `#topic/orders`. */
 export const link = (kind, name, text = name) => h("a", { href: `#${kind}/${encodeURIComponent(name)}`, class: "name" }, text);
 
 /** A link to the state before an offset, or to the present if that is null. */
 export const momentLink = (offset, text, more = {}) => h("a", { href: offset === null ? "/" : `/?at=${offset}`, "data-moment": true, ...more }, text);
+
+/** What a section shows until it is loaded. */
+export const loading = (state) => h("p", { class: "empty" }, whyMissing(state) ?? "Loading…");
 
 export const sign = (level, text) => h("span", { class: `state ${level}` }, icon(level), text);
 

@@ -16,11 +16,13 @@ export const state = {
   pastWantedMs: null, // the same for what was asked for
   pastError: "",
   latestMs: null, // the time of the newest record
-  feed: { groups: [], isLoading: true }, // groups of events, newest first
-  pastFeed: { groups: [] }, // the same, up to the moment that is shown
+  feed: { groups: [], next: null, isLoading: true }, // groups of events, newest first; see `groupsOf`
+  pastFeed: { groups: [], next: null }, // the same, up to the moment that is shown
+  older: { after: [], feed: null }, // while an older page of either is wanted: the offsets at which pages begin, and its groups
   isFeedPaused: false,
   problems: { leaderless: null, below: null, under: null, fenced: null },
   moves: [], // the first of the partitions that are being reassigned
+  movingMs: null, // the last time at which a reassignment may have been under way, as far as the page has seen
   throttled: null, // the brokers that have a replication throttle; null if this user may not read their configs
   tiles: null, // every broker, for the tiles and as the causes of problems
   // `filter` is the search and the checkbox that `rows` were loaded with.

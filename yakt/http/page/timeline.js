@@ -58,11 +58,13 @@ const reload = () => void refreshTimeline().catch(() => {}); // the next round o
 /** The slider has a stop before the first span, and one after each. */
 const stops = () => (line?.ok && line.rows.length ? [{ offset: line.pairs.since, time: line.pairs.time }, ...line.rows] : []);
 
+/** The first stop at or after the time that is shown, but never one behind a change that came later. */
 function stopOf(offset) {
   const all = stops();
   const isChosen = (stop) => stop?.offset === offset && stop.time === state.pastMs; // quiet spans all end at the same offset
   if (isChosen(all[slider.value])) return Number(slider.value);
-  const place = all.findIndex((stop) => stop.offset > offset || (stop.offset === offset && stop.time >= (state.pastMs ?? 0)));
+  // By time, because a stop has the offset of its last change, and a quiet log goes on with records that change nothing.
+  const place = all.findIndex((stop, before) => stop.time >= pastTime(state) || all[before + 1]?.offset > offset);
   return place < 0 ? all.length - 1 : place;
 }
 
@@ -189,7 +191,10 @@ async function step(isBack) {
   const [{ ok, pairs }] = await ask([`TIMELINE parts=1 ${isBack ? "at" : "since"}=${from} read=local timeout=60000`], AbortSignal.timeout(65_000));
   if (ok) goTo(isBack ? (pairs.before_last ?? pairs.since) : (pairs.after_first ?? Infinity));
 }
-byId("earlier").addEventListener("click", () => step(true).catch(() => {}));
-byId("later").addEventListener("click", () => step(false).catch(() => {}));
+
+let stepping = Promise.resolve(); // each step starts where the one before it has ended
+const queueStep = (isBack) => (stepping = stepping.then(() => step(isBack)).catch(() => {}));
+byId("earlier").addEventListener("click", () => queueStep(true));
+byId("later").addEventListener("click", () => queueStep(false));
 
 onTravel(reload);

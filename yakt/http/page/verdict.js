@@ -1,6 +1,7 @@
 // The verdict at the top of the page: every kind of problem that the cluster has, worst first. Pure.
 
 import { byWorstCondition } from "./causes.js";
+import { isThrottleLeftOver } from "./throttles.js";
 import { activeController, many, moment, number, partitionCount, reasonsOf, sentence, silence, silentTitle, silenceOfNode, tolerance } from "./words.js";
 
 /**
@@ -45,7 +46,7 @@ function quorumFindings(state) {
 }
 
 function metadataFindings(state, isLive) {
-  const { summary, status, throttled } = state;
+  const { summary, status } = state;
   const [cannot, is, are, has] = isLive ? ["cannot", "is", "are", "has"] : ["could not", "was", "were", "had"];
   const { offline, underMinIsr, underReplicated } = byWorstCondition(state, summary);
   const line = (group, label) => ({ ...group, text: `${partitionCount(group)} ${label}` });
@@ -64,7 +65,7 @@ function metadataFindings(state, isLive) {
   }
   if (summary.fenced > 0) found.push({ ...finding("warn", `${many(summary.fenced, "broker")} fenced`, `No partition ${is} offline or under-replicated.`), isOfBrokers: true });
   if (status.read_only && status.skipped) found.push(finding("warn", `${many(status.skipped, "record")} could not be read`, "This page may be inaccurate."));
-  if (throttled?.length && !summary.reassigning) found.push(finding("warn", `A replication throttle ${is} set without a reassignment`));
+  if (isThrottleLeftOver(state)) found.push(finding("warn", `A replication throttle ${is} set without a reassignment`));
   return found;
 }
 

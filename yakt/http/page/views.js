@@ -3,8 +3,8 @@
 import { byWorstCondition, causes, isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
 import { TILES } from "./lists.js";
-import { head, link, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
-import { leftoverAdvice, throttleSentence } from "./throttles.js";
+import { head, link, loading, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
+import { isThrottleLeftOver, leftoverAdvice, throttleSentence } from "./throttles.js";
 import { verdict } from "./verdict.js";
 import { brokerState, brokerStatus, duration, fault, isSilent, many, moment, number, partitionCount, pastTime, present, reasonsOf, replacement, sentence, tolerance } from "./words.js";
 
@@ -97,7 +97,7 @@ function troubledBrokers(state) {
 
 export function problemsView(state) {
   const { summary, quorum, status } = state;
-  if (!summary || !status) return h("p", { class: "empty" }, "Loading…");
+  if (!summary || !status) return loading(state);
   const isNow = state.past === null;
   const list = [];
   const say = (key, level, first, second, third) => list.push(h("li", { key }, icon(level, level), h("div", {}, h("p", {}, first), second && h("p", {}, second), third)));
@@ -124,9 +124,9 @@ export function problemsView(state) {
     if (group.count > 0) say(label, "bad", `${partitionCount(group)} ${label}: ${effect}`, group.rows.length > 0 && partitionLinks(group, ROWS_MAX));
   if (summary.deleted_partitions > 0)
     say("deleted", "warn", `${many(summary.deleted_partitions, "partition")} deleted`, "Kafka clients cannot write to deleted partitions. The “Topics” section shows the affected topics.");
-  if (state.throttled?.length && !state.moves.length && !summary.reassigning)
+  if (isThrottleLeftOver(state))
     say("throttle", "warn", `A replication throttle ${tense(state)} set without a reassignment`, throttleSentence(state.throttled), isNow && leftoverAdvice(state.throttled, canWrite(state)));
-  if (!list.length && !state.problems.fenced) return h("p", { class: "empty" }, "Loading…");
+  if (!list.length && !state.problems.fenced) return loading(state);
   if (!list.length && !others.length)
     return h("p", { class: "empty" }, sign("ok", isNow && status.role !== "reader" ? "This node sees no problems." : "The log shows no problems of brokers or partitions."));
   return [h("ul", { class: "problem-list", key: "list" }, list), others.length > 0 && partitionTable(others.slice(0, ROWS_MAX), "others", "Partitions with problems that are not caused by a failed broker")];
@@ -173,7 +173,7 @@ function awaited({ leader, isr }, target) {
 
 export function quorumView(state) {
   const { quorum, status } = state;
-  if (!quorum) return h("p", { class: "empty" }, "Loading…");
+  if (!quorum) return loading(state);
   const rows = quorum.rows;
   if (!rows.length) return h("p", { class: "empty" }, "The voters are not known.");
   const known = quorum.pairs.leader;
@@ -206,7 +206,7 @@ const canWrite = ({ status, past }) => past === null && !status?.read_only;
 
 export function topicsView(state, turn) {
   const { topics, summary } = state;
-  if (!topics.rows) return h("p", { class: "empty" }, "Loading…");
+  if (!topics.rows) return loading(state);
   if (!topics.rows.length) {
     const { search, isChecked } = topics.filter;
     const hasProblems = summary.leaderless + summary.under_replicated + summary.below_min_isr + summary.deleted_partitions > 0;
@@ -227,7 +227,7 @@ export function topicsView(state, turn) {
 
 export function brokersView(state, turn) {
   const { brokers, summary } = state;
-  if (!brokers.rows) return h("p", { class: "empty" }, "Loading…");
+  if (!brokers.rows) return loading(state);
   if (!brokers.rows.length) {
     const { search, isChecked } = brokers.filter;
     if (search && isChecked) return h("p", { class: "empty" }, `No fenced broker has “${search}” in its id, host or rack. Clear “Fenced only” to search all brokers.`);

@@ -14,13 +14,16 @@ export function duration(ms) {
 }
 
 const clockForm = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
-const dayForm = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit", timeZoneName: "short" });
+const MOMENT = { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit", timeZoneName: "short" };
+const dayForm = new Intl.DateTimeFormat("en-GB", MOMENT);
+const yearForm = new Intl.DateTimeFormat("en-GB", { ...MOMENT, year: "numeric" });
+const isThisYear = (ms) => new Date(ms).getFullYear() === new Date().getFullYear();
 const dateForm = new Intl.DateTimeFormat("en-GB", { weekday: "long", day: "numeric", month: "long", year: "numeric" });
 export const day = (ms) => dateForm.format(ms);
 export const clock = (ms) => (ms ? clockForm.format(ms) : "");
 /** The browser's time zone, for lists of times that have none of their own. */
 export const zoneNote = `Times are in ${clockForm.resolvedOptions().timeZone ?? "UTC"}.`;
-export const moment = (ms) => (ms ? dayForm.format(ms) : "before the first record");
+export const moment = (ms) => (ms ? (isThisYear(ms) ? dayForm : yearForm).format(ms) : "before the first record");
 /** A time in the format of a datetime-local input. */
 export const localTime = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 
@@ -31,6 +34,9 @@ export const present = ({ status }) => (status?.role === "reader" ? "the end of 
 export const pastTime = ({ summary, pastMs }) => Math.max(pastMs ?? 0, summary.time ?? 0);
 
 export const silenceOfNode = ({ status, answeredAt }) => `${status.read_only ? "YAKt" : `Node ${status.node}`} has not responded since ${moment(answeredAt)}.`;
+
+/** Why something cannot be loaded at the moment, or null if it can. */
+export const whyMissing = ({ refusal, isLost }) => (refusal ? "You do not have permission to view this." : isLost ? "Waiting for the node…" : null);
 
 /** What the reader is told about a result of `doubtAbout`. */
 export function doubtInWords(state, doubt) {
