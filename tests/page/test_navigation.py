@@ -149,7 +149,6 @@ def test_the_short_last_page_of_a_list_is_in_view(node, show):
     expect(rows).to_have_count(25)
     button = page.locator("#brokers").get_by_role("button", name="Next")
     button.evaluate("(button) => button.scrollIntoView({ block: 'center' })")
-    page.evaluate("document.documentElement.style.overflowAnchor = 'none'")  # Chromium's own choice of an anchor varies
     button.press("Enter")
     expect(rows).to_have_count(5)
     for element in (rows.first, button):

@@ -1,7 +1,6 @@
 """What the tests of the page share: a small cluster, ways to open it, and what counts as green."""
 
 import contextlib
-import json
 import subprocess
 import sys
 from types import SimpleNamespace
@@ -71,15 +70,18 @@ def note_texts(page, selector):
 
 def let_time_pass(page, minutes):
     """From now on, the node's answers to the page have a clock that is so much later."""
-
-    def answer_later(route):
-        if "QUORUM SHOW" not in route.request.post_data:
-            return route.fallback()
-        rows = [json.loads(line) for line in route.fetch().text().splitlines()]
-        rows[-1]["time"] += minutes * 60_000
-        return route.fulfill(body="".join(f"{json.dumps(row)}\n" for row in rows))
-
-    page.route("**/v1/lines", answer_later)
+    page.evaluate(
+        """(laterMs) => {
+          const { fetch } = window;
+          window.fetch = async (url, options) => {
+            const response = await fetch(url, options);
+            if (!options.body.startsWith('QUORUM SHOW')) return response;
+            const text = await response.text();
+            return new Response(text.replace(/"time":(\\d+)/, (_, ms) => `"time":${Number(ms) + laterMs}`), response);
+          };
+        }""",
+        minutes * 60_000,
+    )
 
 
 def await_reports(page, count):
