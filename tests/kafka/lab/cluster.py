@@ -1,9 +1,13 @@
 """Three nodes with Kafka's own brokers, for tests that are plain functions.
 
 The processes are managed by Trio in a thread of its own, in which the methods of `KafkaCluster` are carried out.
+
+A write returns when the controller has committed it, but a client may then ask any broker. So `ask`, `wait`, `start`
+and `tool` return only when the serving brokers have applied the log too; see `KafkaCluster.catch_up`.
 """
 
 import secrets
+import tempfile
 import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
@@ -16,13 +20,14 @@ import attrs
 import trio
 
 from tests.kafka.lab import checks
+from tests.kafka.lab.replay_probe import ProbedBroker
 from tests.kafka.lab.tools import Tools
 from tests.lab.broker.wire import Wire
 from tests.support.kafka_defaults import configs_like_kafka
 from tests.support.polling import eventually
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import Config
-from yakt.errors import RefusedError
+from yakt.errors import RefusedError, YaktError
 from yakt.kafka import apis
 from yakt.kafka.messages.replicas import MetadataRequest, MetadataResponse
 from yakt.lab.dev.brokers import BrokerProcess
@@ -37,6 +42,10 @@ WAIT_S = 120.0
 """The timeout of every step. A busy machine takes half a minute to start a JVM."""
 RETRIABLE = ("does not exist as expected", "Invalid config(s)", "UnknownTopicOrPartitionException")
 """Errors of tools that ask a broker which is not up to date yet. Nothing was done, and the tool can be run again."""
+CATCH_UP_S = 30.0
+"""A broker that has not applied a committed record after this time is stuck, and not merely slow."""
+_READ_S = 10.0
+_PROBE_S = 1.0
 SESSION_MS = 5000
 LOG_DIRS = 2
 BROKER_PROPERTIES = {
@@ -53,15 +62,19 @@ async def ask(client: Client, line: str) -> Answer:
 
     Writes have a request id, so that they can be repeated if the leader was lost before it answered.
     """
-    spec = COMMANDS.find(tuple(line.upper().split()[:2]))
-    assert spec is not None, line
-    keys = f"timeout={WAIT_S * 1000:.0f}" + (f" request={secrets.token_hex(8)}" if spec.kind == "write" else "")
+    keys = f"timeout={WAIT_S * 1000:.0f}" + (f" request={secrets.token_hex(8)}" if _is_write(line) else "")
     try:
         return await client.ask_line(f"{line} {keys}", timeout=WAIT_S)
     except RefusedError as refusal:
         if not refusal.maybe:
             raise
     return await client.ask_line(f"{line} {keys}", timeout=WAIT_S)  # the node was lost: ask another one
+
+
+def _is_write(line: str) -> bool:
+    spec = COMMANDS.find(tuple(line.upper().split()[:2]))
+    assert spec is not None, line
+    return spec.kind == "write"
 
 
 @attrs.define(eq=False)
@@ -74,18 +87,68 @@ class KafkaCluster:
     """The release of each broker."""
     _token: trio.lowlevel.TrioToken
     _tools: Callable[[str], Tools]
+    waits_for_brokers: bool = True
+    """Set this to False to act while a broker lags that is neither paused, stopped nor fenced."""
+    _stuck_at: dict[ProbedBroker, int | None] = attrs.Factory(dict)
+    """The offset at which `catch_up` last gave up on a broker."""
 
     def call(self, work: Callable[..., Awaitable[_T]], *arguments: object) -> _T:
         """Run an async function in the Trio thread."""
         return trio.from_thread.run(work, *arguments, trio_token=self._token)
 
     def ask(self, line: str) -> Answer:
-        """The answer to a line; see the function `ask`."""
-        return self.call(ask, self.client, line)
+        """The answer to a line; see the function `ask`. After a write, the brokers catch up."""
+        answer = self.call(ask, self.client, line)
+        if _is_write(line):
+            self.catch_up()
+        return answer
+
+    def catch_up(self) -> None:
+        """Wait until each broker that serves and is not fenced has applied all that is committed now.
+
+        Tests also break the quorum, lock this client out, and make brokers get stuck. None of that is a failure here:
+        the wait then ends with a line in the test's output, and the test's own assertions decide.
+        """
+        if self.waits_for_brokers:
+            self.call(self._catch_up)
+
+    async def _catch_up(self) -> None:
+        serving_nodes = [node for node in self.processes.nodes.values() if node.state == "serving"]
+        brokers = [broker for broker in self.processes.brokers.values() if broker.state == "serving"]
+        if not brokers or 2 * len(serving_nodes) <= len(self.processes.nodes):
+            return
+        try:
+            listed = await self._unfenced_brokers()
+            end_offset = int(str(listed.pairs["offset"]))
+            for broker in brokers:
+                if broker.id in _ids(listed):
+                    await self._wait_applied(broker, end_offset)
+        except YaktError as exc:
+            print(f"not waiting for the brokers, because the nodes do not list them: {exc}")
+
+    async def _unfenced_brokers(self) -> Answer:
+        return await self.client.ask("BROKER LIST", fenced=False, timeout=_READ_S)
+
+    async def _wait_applied(self, broker: ProbedBroker, end_offset: int) -> None:
+        """The wait also ends if the broker is paused, stopped or fenced meanwhile."""
+        applied = None
+        deadline = trio.current_time() + CATCH_UP_S
+        while trio.current_time() < deadline:
+            with trio.move_on_after(_PROBE_S):
+                while broker.state == "serving":
+                    applied = await broker.applied_end_offset()
+                    is_still_stuck = (broker, applied) in self._stuck_at.items()
+                    if is_still_stuck or (applied is not None and applied >= end_offset):
+                        return
+                    await trio.sleep(0.01)  # No event tells of a replay.
+            if broker.state != "serving" or broker.id not in _ids(await self._unfenced_brokers()):
+                return
+        self._stuck_at[broker] = applied
+        print(f"not waiting for {broker.name}, which stays at offset {applied} instead of {end_offset}")
 
     def wait(self, line: str, holds: Callable[[list[Pairs]], object]) -> list[Pairs]:
         """Wait until `holds` is true for the rows of an answer. The line is sent again after each change of the
-        metadata."""
+        metadata. Then the brokers catch up."""
 
         async def wait() -> list[Pairs]:
             rows: list[Pairs] = []
@@ -104,7 +167,9 @@ class KafkaCluster:
                             return rows
             raise AssertionError(f"{line}: still {rows} after {WAIT_S:g} s")
 
-        return self.call(wait)
+        rows = self.call(wait)
+        self.catch_up()
+        return rows
 
     async def _ask_read(self, line: str) -> Answer:
         """Ask as `client.ask` does, which repeats a read at another node if the first does not answer."""
@@ -119,7 +184,7 @@ class KafkaCluster:
     def wait_at_brokers(self, holds: Callable[[MetadataResponse], object]) -> None:
         """Wait until `holds` is true for the metadata of each running broker.
 
-        A command returns when the controller has committed its change, but a client may then ask any broker.
+        Use this for a change that may not be committed yet, such as one that a client causes in the background.
         """
         for broker in self.processes.brokers.values():
             if broker.state == "serving":
@@ -221,11 +286,16 @@ class KafkaCluster:
         return self._tools(version or self.releases[-1].version)
 
     def tool(self, tool: str, *arguments: str, version: str | None = None, stdin: str = "") -> str:
-        """What a tool printed. It is run again if it has asked a broker that was not up to date."""
+        """What a tool printed. The brokers catch up before and after it.
+
+        It is run again if it has asked a broker that had not yet applied the tool's own first request.
+        """
+        self.catch_up()
         end = time.monotonic() + WAIT_S
         while True:
             said = self.tools(version).run(tool, "--bootstrap-server", self.bootstrap, *arguments, stdin=stdin)
             if said.status == 0:
+                self.catch_up()
                 return said.out
             may_yet_hear = time.monotonic() < end and any(words in said.out + said.err for words in RETRIABLE)
             assert may_yet_hear, f"{tool} {arguments}: {said.out}\n{said.err[-3000:]}"
@@ -237,6 +307,7 @@ class KafkaCluster:
         while True:
             said = self.tools(version).run(tool, "--bootstrap-server", self.bootstrap, *arguments)
             if said.status == 0 and all(one in said.out for one in wanted):
+                self.catch_up()
                 return said.out
             assert time.monotonic() < end, f"{tool} {arguments} does not say {words!r}: {said.out}\n{said.err[-3000:]}"
 
@@ -244,6 +315,10 @@ class KafkaCluster:
         """The number of records in a topic."""
         ends = self.tool("get-offsets", "--topic", topic, version=version)
         return sum(int(line.rpartition(":")[2]) for line in ends.split())
+
+
+def _ids(listed: Answer) -> set[object]:
+    return {row.pairs["id"] for row in listed.rows}
 
 
 @contextmanager
@@ -270,14 +345,15 @@ def running_cluster(
         controller = attrs.evolve(config.controller, broker_session_timeout_ms=SESSION_MS)
         return configure(attrs.evolve(config, controller=controller, http=None))
 
-    async def run() -> None:
+    async def run(sockets: Path) -> None:
         configs = tuple(map(prepare, configs_like_kafka(directory, nodes=3, base_port=0)))
         async with open_cluster(configs, directory, told.append, command=command) as cluster:
             _, ports = for_brokers(configs, len(releases))
             for (broker_id, port), release in zip(ports.items(), releases, strict=True):
-                cluster.add_broker(
+                broker = cluster.add_broker(
                     broker_id, port, release, replication=len(releases), log_dirs=LOG_DIRS, more=dict(BROKER_PROPERTIES)
                 )
+                cluster.brokers[broker_id] = ProbedBroker.like(broker, sockets)
             for process_id in (*cluster.nodes, *(cluster.brokers if has_brokers_up else ())):
                 cluster.start(process_id)
             await cluster.wait_serving()
@@ -291,7 +367,8 @@ def running_cluster(
 
     def in_thread() -> None:
         try:
-            trio.run(run)
+            with tempfile.TemporaryDirectory() as sockets:
+                trio.run(run, Path(sockets))
         except BaseException as exc:
             opened.append(exc)
         finally:
@@ -304,6 +381,7 @@ def running_cluster(
         first = opened[0]
         if isinstance(first, BaseException):
             raise RuntimeError("\n".join(told)) from first
+        first.catch_up()  # The first broker to start may not know the others yet.
         yield first
     finally:
         may_close.set()  # also after Ctrl-C during the start, or the thread would keep the run from ending

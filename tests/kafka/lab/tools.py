@@ -12,6 +12,7 @@ from pathlib import Path
 
 import attrs
 
+from tests.kafka.lab.compiled import with_classes
 from yakt.lab.dev.releases import Release
 
 TOOL_S = 180.0
@@ -121,10 +122,10 @@ class Tools:
         """The JVM. It is started when it is first needed, and again after a tool has hung or left a client open."""
         if self._process is None or self._process.poll() is not None:
             self.end()
+            command = with_classes(self.release.command(_SOURCE.stem), _SOURCE)
             self._process = subprocess.Popen(
-                self.release.command(str(_SOURCE)), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                stderr=subprocess.DEVNULL, text=True,
-            )  # fmt: skip
+                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
+            )
         return self._process
 
 

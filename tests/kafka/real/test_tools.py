@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 import confluent_kafka
@@ -11,6 +12,9 @@ import pytest
 
 from tests.kafka.lab.cluster import WAIT_S, KafkaCluster
 from tests.kafka.lab.releases import EACH_BROKER, EACH_RELEASE
+from tests.lab.broker.wire import Wire
+from yakt.kafka import apis
+from yakt.kafka.messages.replicas import MetadataRequest, MetadataRequestTopic
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 VERSIONS = pytest.mark.parametrize("version", EACH_RELEASE)
@@ -242,3 +246,20 @@ def test_a_topic_made_with_netcat_is_used_with_kcat(cluster: KafkaCluster) -> No
     kcat("-P", "-t", "netcat", "-X", "acks=all", said="".join(f"{n}\n" for n in range(50)))
     assert sorted(map(int, kcat("-C", "-t", "netcat", "-e", "-q").split())) == list(range(50))
     assert 'topic "netcat" with 2 partitions' in kcat("-L", "-t", "netcat")
+
+
+def test_each_broker_knows_a_write_when_the_harness_returns(cluster: KafkaCluster, capsys) -> None:
+    """The other tests rely on this when they ask any broker right after a write."""
+    request = MetadataRequest((MetadataRequestTopic(name="at-once"),), False)
+    with ExitStack() as stack:
+        wires = [stack.enter_context(Wire(broker.address)) for broker in cluster.processes.brokers.values()]
+
+        def partitions_at_brokers():
+            return [len(wire.ask(apis.METADATA, request, 12).topics[0].partitions) for wire in wires]
+
+        for _ in range(5):
+            cluster.ask("TOPIC CREATE at-once partitions=2")
+            assert partitions_at_brokers() == [2, 2, 2]
+            cluster.tool("topics", "--delete", "--topic", "at-once")
+            assert partitions_at_brokers() == [0, 0, 0]
+    assert "not waiting" not in capsys.readouterr().out
