@@ -355,7 +355,7 @@ async def test_the_clients_of_the_nodes_own_port_need_no_acl(server):
     assert not len(server.service.image.acls)
 
 
-async def test_a_follower_does_not_judge_by_acls_that_may_be_out_of_date():
+async def test_a_follower_does_not_judge_by_acls_that_may_be_out_of_date(autojump_clock):
     async with running_follower() as follower:
         follower.authorizer = UNCONFIGURED
         client = await follower.connect()

@@ -12,6 +12,7 @@ from typing import Any, ClassVar
 
 import attrs
 import trio
+import trio.testing
 
 from tests.repair.disks import Disk, open_or_begin_repair, supply_of_waiting
 from tests.storage.fake_files import FakeFiles
@@ -375,6 +376,8 @@ class Cluster:
 
     def deliver_next(self) -> bool:
         """Deliver the oldest message; returns whether it arrived."""
+        is_real_clock = self.trio_clock and not isinstance(trio.lowlevel.current_clock(), trio.testing.MockClock)
+        assert not is_real_clock, "on a busy machine, timers would overtake the messages: use autojump_clock"
         sender, to, message = self.mail.popleft()
         node = self.nodes[to]
         if not node.is_up or (sender, to) in self.cut:
