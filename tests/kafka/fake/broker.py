@@ -11,7 +11,7 @@ from typing import Any, Literal
 import attrs
 import trio
 
-from tests.kafka.fake.channels import GREETING, LOST, Channel, Connection, Greeting
+from tests.kafka.fake.channels import GREETING, LOST, PAUSE_S, Channel, Connection, Greeting
 from tests.kafka.fake.health import BrokenChannelError, BrokerHealth, ExitedError
 from tests.kafka.fake.raft_client import RaftClient
 from yakt.ids import Uuid
@@ -43,6 +43,10 @@ class FakeBroker:
     heartbeat_interval_s: float = 0.2
     incarnation: Uuid = attrs.Factory(lambda: Uuid(random.randbytes(16)))
     previous_epoch: int = -1
+    retry_s: float = RETRY_S
+    """The pause after a request has failed."""
+    listener_name: str = "PLAINTEXT"
+    host: str = "127.0.0.1"
     port: int = 9092
     """The port that it registers. It does not listen there."""
     tls: ssl.SSLContext | None = None
@@ -66,8 +70,9 @@ class FakeBroker:
 
     def __attrs_post_init__(self) -> None:
         name, find = str(self.id), lambda: self.raft_client.controller
+        pause_s = max(PAUSE_S, self.retry_s)
         self.heartbeat_channel = Channel(
-            name, find, min(30.0, self.session_s / 2), self.session_s / 2, self.tls, self.greeting
+            name, find, min(30.0, self.session_s / 2), self.session_s / 2, self.tls, self.greeting, pause_s
         )
         self.forwarding_channel = Channel(name, find, 30.0, 60.0, self.tls, self.greeting)
         self.alter_partition_channel = Channel(name, find, 30.0, float("inf"), self.tls, self.greeting)
@@ -148,7 +153,7 @@ class FakeBroker:
                     connection = None
                     handled = False
                 if not handled:
-                    backoff_ends[address] = trio.current_time() + RETRY_S
+                    backoff_ends[address] = trio.current_time() + self.retry_s
                 self._change()
         except ExitedError as exc:
             self.health.exited = str(exc)
@@ -191,7 +196,7 @@ class FakeBroker:
             self.id,
             self.raft_client.cluster_id,
             self.incarnation,
-            (wire.BrokerRegistrationListener("PLAINTEXT", "127.0.0.1", self.port),),
+            (wire.BrokerRegistrationListener(self.listener_name, self.host, self.port),),
             tuple(wire.BrokerRegistrationFeature(name, *levels) for name, levels in features.items()),
             log_dirs=(self.raft_client.directory_id,),
             previous_broker_epoch=self.previous_epoch,

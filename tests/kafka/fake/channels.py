@@ -113,9 +113,15 @@ class Channel:
     total_s: float
     tls: ssl.SSLContext | None = None
     greeting: Greeting = GREETING
+    pause_s: float = PAUSE_S
     retried: int = 0
     _connection: Connection | None = None
     _turn: trio.Lock = attrs.Factory(trio.Lock)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the channel has a connection. The next request finds out if the node has closed it."""
+        return self._connection is not None
 
     async def ask(self, api: Api, version: int, body: Any) -> Any:
         """The response. Raises BrokenChannelError, and trio.TooSlowError after `total_s`."""
@@ -130,7 +136,7 @@ class Channel:
                         return answer
                     self.retried += 1
                     self.close()
-                    await trio.sleep(PAUSE_S)
+                    await trio.sleep(self.pause_s)
 
     async def _try(self, api: Api, version: int, body: Any) -> Any | None:
         address = self.find()

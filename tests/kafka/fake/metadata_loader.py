@@ -43,6 +43,7 @@ class MetadataLoader:
 
     broker_id: int
     health: BrokerHealth
+    levels: range = LEVELS
     end_offset: int = 0
     is_running: bool = False
     never_starts: str | None = None
@@ -117,7 +118,7 @@ class MetadataLoader:
     def _apply(self, record: Record, offset: int) -> None:
         match record:
             case r.FeatureLevelRecord(name="metadata.version", feature_level=level):
-                if level not in LEVELS:
+                if level not in self.levels:
                     raise _FaultError(f"metadata.version {level} is not supported")
                 self.level = level
             case r.RegisterBrokerRecord(broker_id=broker_id, broker_epoch=epoch, fenced=fenced):
