@@ -6,8 +6,11 @@ import trio
 from tests.storage.mounts import NEEDS_ROOT, fingerprint, mounted
 from tests.support.bad_days import has, logged, start_nodes, write
 from tests.support.cluster import HANGS_S, real_cluster
+from yakt.storage.format import LOG_DIRECTORY
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.external, NEEDS_ROOT]
+
+REPLACED = "another data directory was mounted or moved to this path"
 
 
 async def test_an_idle_node_exits_when_its_disk_arrives_and_then_starts_on_it(tmp_path):
@@ -25,7 +28,10 @@ async def test_an_idle_node_exits_when_its_disk_arrives_and_then_starts_on_it(tm
             with trio.fail_after(HANGS_S):
                 await node.wait_until("down")
             assert process.poll() == 1
-            await logged(node, f"{node.config.node.data}: another data directory was mounted or moved to this path")
+            # The periodic check looks at the data directory and then at its log. The mount can come between the two.
+            line = await logged(node, REPLACED)
+            data = node.config.node.data
+            assert f"{data}: {REPLACED}" in line or f"{data / LOG_DIRECTORY}: {REPLACED}" in line
             assert "Traceback" not in node.log_path.read_text()
             assert fingerprint(disk) == before
 

@@ -14,7 +14,7 @@ import trio
 from tests.checked_load import CheckedLoad
 from tests.ops.backup.commands import restore, yakt
 from tests.support import failing_disk
-from tests.support.bad_days import health
+from tests.support.bad_days import health, unseen_by
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
 from tests.support.failing_disk import FAULTS, OTHER_DISK_ERRORS, damage, damage_batch, log_files, make_unreadable
 from tests.support.polling import until
@@ -183,12 +183,13 @@ async def test_no_write_is_lost_if_a_cleanup_job_deletes_the_files_of_all_nodes(
     async with running(tmp_path) as nodes:
         await nodes.write(40)
         epoch, deleted = await nodes.epoch(), [(node, log_files(node, "*.log")) for node in nodes.all]
-        for node in nodes.all if with_others else ():
-            for path in (node.config.node.data / fmt.LOCK, *small_files(node)):
-                path.unlink()
-        for _, paths in deleted:
-            for path in paths:
-                path.unlink()
+        with unseen_by(*nodes.all):
+            for node in nodes.all if with_others else ():
+                for path in (node.config.node.data / fmt.LOCK, *small_files(node)):
+                    path.unlink()
+            for _, paths in deleted:
+                for path in paths:
+                    path.unlink()
         with trio.fail_after(HANGS_S):
             while not all(str(paths[-1]) in logged(node, REPAIRED) for node, paths in deleted):
                 await nodes.write(1)
@@ -266,15 +267,18 @@ async def test_nothing_is_written_while_the_directory_is_moved_and_a_stopping_no
         node, moved = nodes.leader, tmp_path / "moved"
         data = node.config.node.data
         await nodes.write(5)
-        data.rename(moved)
-        data.mkdir()
+        with unseen_by(node):
+            data.rename(moved)
+            data.mkdir()
         await until(partial(has_code, node, True))
-        data.rmdir()  # This fails unless the directory is still empty.
-        moved.rename(data)
+        with unseen_by(node):
+            data.rmdir()  # This fails unless the directory is still empty.
+            moved.rename(data)
         await until(partial(has_code, node, False))
         assert logged(node, FOUND) == []
 
-        shutil.rmtree(data / fmt.LOG_DIRECTORY)
+        with unseen_by(node):
+            shutil.rmtree(data / fmt.LOG_DIRECTORY)
         node.terminate()
         await node.wait_until("down")
         await nodes.start(node)
@@ -286,8 +290,9 @@ async def test_an_empty_directory_at_the_path_is_not_reported_as_a_full_disk(tmp
         follower, witness = (node for node in nodes.all if node is not nodes.leader)
         for node in (follower, nodes.leader):
             data = node.config.node.data
-            data.rename(tmp_path / "hidden")
-            data.mkdir()
+            with unseen_by(node):
+                data.rename(tmp_path / "hidden")
+                data.mkdir()
             of_witness = await health(witness, ready=True, tolerates=0, reason="hidden by a mount")
             own = await health(node, ready=False, reason="undo that mount")
             assert "disk_full" not in of_witness["codes"] + own["codes"]

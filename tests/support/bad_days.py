@@ -1,6 +1,6 @@
 """Three real nodes on a machine that can be made to fail, and what tests ask of them."""
 
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, contextmanager
 
 import attrs
 
@@ -13,9 +13,12 @@ from yakt.lab.dev.configs import dev_configs, format_config
 
 @asynccontextmanager
 async def three_nodes(directory, change=lambda config: config, *, start=(1, 2, 3)):
+    """If all three start, each has a log before the test begins: a majority can answer while the third is empty."""
     configs = [change(attrs.evolve(one, http=None, kafka=None)) for one in dev_configs(directory, nodes=3, base_port=0)]
     async with open_cluster(configs, directory, lambda line: None, command=bad_machine.command) as cluster:
         await start_nodes(cluster, *start)
+        if len(start) == len(configs) and not configs[0].access.required:  # Otherwise HEALTH needs a login.
+            await health(cluster.node(1), tolerates=1)
         yield cluster
 
 
@@ -64,6 +67,19 @@ async def roles(cluster):
 
 def set_fault(node, kind, value):
     bad_machine.set_fault(node.config_path, kind, value)
+
+
+@contextmanager
+def unseen_by(*nodes):
+    """Pause the nodes while the test changes their files in several steps. They check those files periodically, and
+    would otherwise sometimes report or repair a half-done change."""
+    for node in nodes:
+        node.pause()
+    try:
+        yield
+    finally:
+        for node in nodes:
+            node.resume()
 
 
 def name_voters(node, *voter_ids):

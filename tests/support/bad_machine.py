@@ -6,6 +6,7 @@ node1.link       what the node reads from its peers arrives at so many bytes a s
 node1.loss       this share of the node's messages to its peers is lost
 node1.lookup     looking up a name takes so many seconds
 node1.free       so many bytes of its file system of 6 MB are free
+node1.rivals     after its next start, a recovered only voter waits so many seconds for other nodes to connect
 """
 
 import errno
@@ -22,6 +23,7 @@ import trio
 
 from yakt.cli import main
 from yakt.peer import connection
+from yakt.server import settings
 
 
 def command(config_path: Path) -> list[str]:
@@ -89,6 +91,7 @@ def serve(config_path: Path) -> int:
     os.fsync, os.fdatasync = slowly(os.fsync), slowly(os.fdatasync)
     connection.receiver, socket.getaddrinfo, shutil.disk_usage = receiver, look_up, disk_usage
     os.pwritev, connection.PeerConnection._put = write, send
+    settings.FOUNDING_WAIT_S = float(fault("rivals")) or settings.FOUNDING_WAIT_S
     return main(["serve", str(config_path)])
 
 

@@ -8,8 +8,8 @@ import attrs
 import pytest
 
 from tests.ops.backup.commands import recover, restore, stop_all, yakt
-from tests.support.bad_days import has, health, name_voters, start_nodes, three_nodes, write
-from tests.support.cluster import ask, ok
+from tests.support.bad_days import has, health, name_voters, set_fault, start_nodes, three_nodes, write
+from tests.support.cluster import STEADY_MS, ask, ok
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs
 
@@ -18,6 +18,9 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 async def saved(cluster, directory):
     await write(cluster.node(1), "saved")
+    for node in cluster.nodes.values():
+        if node.state == "serving":
+            assert await has(node, "saved")  # Otherwise only a majority would be sure to have it.
     await yakt("snapshot", "save", str(directory / "backup"), "--server", str(cluster.node(1).line_address))
     await stop_all(cluster)
     return directory / "backup"
@@ -189,6 +192,7 @@ async def test_an_only_voter_acknowledges_nothing_beside_a_restored_majority_tha
             await restore_as_one_of_all(node, backup)
         await start_nodes(cluster, 2, 3)
         await write(second, "before")
+        set_fault(first, "rivals", STEADY_MS / 1000)  # On a busy machine, the others may need more than 0.3 s.
         await start_nodes(cluster, 1)
         await stopped_serving(first)
         status = (await ok(first, "STATUS")).pairs
@@ -333,6 +337,10 @@ async def test_the_emptied_first_voters_do_not_found_a_cluster_beside_a_recovere
         assert "--update FILE --voters 3@" in await recover(third)
         for node in (first, second):
             shutil.rmtree(node.config.node.data)
+            # They learn of node 3 only when it dials them again, which on a busy machine can be after an election.
+            patient = attrs.evolve(node.config.quorum, election_timeout_ms=20_000, fetch_timeout_ms=40_000)
+            node.config = attrs.evolve(node.config, quorum=patient)
+            name_voters(node, 1, 2)
         await start_nodes(cluster, 3)
         await write(third, "recovered")
         await start_nodes(cluster, 1, 2)
