@@ -16,10 +16,11 @@ import pytest
 import trio
 
 from tests.kafka.lab.class_data import with_class_data
+from tests.kafka.lab.releases import BETWEEN
 from tests.kafka.lab.tools import Tools, running_tools
 from tests.support.archives import ONLY_DATA
 from tests.support.forks import SERVERS
-from tests.support.own_tree import make_children_import_this_tree
+from tests.support.own_tree import hiding_data, make_children_import_this_tree
 from yakt.errors import ConfigError
 from yakt.lab.dev import processes
 from yakt.lab.dev.releases import find_release
@@ -100,6 +101,12 @@ def pytest_runtest_setup(item):
 
 
 @pytest.fixture(scope="session", autouse=True)
+def _without_the_users_data():
+    with hiding_data():
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
 def _forked_clusters():
     """Each `KafkaCluster` is a fork, as it is wherever YAKt's plugin is installed."""
     with open_run():
@@ -157,7 +164,7 @@ def close_java_clients(started_tools):
 
 
 @pytest.fixture(scope="session")
-def kafka_tools(started_tools) -> Iterator[Callable[[str], Tools]]:
+def kafka_tools(started_tools, pytestconfig) -> Iterator[Callable[[str], Tools]]:
     """Kafka's tools of any release, each release in one JVM. Tests are skipped where Java or Kafka are missing."""
     with ExitStack() as stack:
 
@@ -169,7 +176,10 @@ def kafka_tools(started_tools) -> Iterator[Callable[[str], Tools]]:
                     release = find_release(version, lambda line: None)
                 except ConfigError as exc:
                     pytest.skip(f"Kafka is not available: {'; '.join(exc.problems)}")
-                started_tools[version] = stack.enter_context(running_tools(with_class_data(release)))
+                # CI starts the releases in between too seldom to make up for the building of their archives.
+                if version not in BETWEEN or pytestconfig.option.before_release is not None:
+                    release = with_class_data(release)
+                started_tools[version] = stack.enter_context(running_tools(release))
             return started_tools[version]
 
         yield of

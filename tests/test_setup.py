@@ -12,7 +12,9 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 
+from tests.docs.typist import Typist, steps_of
 from tests.install.packages import BROKEN, write_wheel
+from tests.support.sockets import free_ports
 
 pytestmark = pytest.mark.processes
 
@@ -20,11 +22,11 @@ ROOT = Path(__file__).parent.parent
 SCRIPTS = ("tools/yakt", "tools/yakt-shell", "tools/test", "tools/pip", "tools/_setup.py", "yakt/install/__main__.py")
 
 
-def run(*command: str | Path, cwd: Path, **settings: str) -> subprocess.CompletedProcess[str]:
+def run(*command: str | Path, cwd: Path, timeout: float = 300, **settings: str) -> subprocess.CompletedProcess[str]:
     """Run a command with `settings` added to the environment."""
     environment = {**os.environ, "PYTHONPATH": "", "PYTHON": sys.executable, **settings}
     return subprocess.run(
-        command, cwd=cwd, env=environment, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=300
+        command, cwd=cwd, env=environment, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=timeout
     )
 
 
@@ -212,11 +214,8 @@ def test_usage(clone: Path) -> None:
     )
 
 
-@pytest.mark.external
-@pytest.mark.slow
-@pytest.mark.before_release
-def test_a_fresh_clone_of_this_checkout_and_its_wheel(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """With the real packages from pip's index, which also offers broken releases, and lacks one pinned version."""
+def clone_this_checkout(tmp_path: Path) -> Path:
+    """A clone of the last commit. Skips the test if its packages could not be installed."""
     probe = [sys.executable, "-m", "pip", "download", "--no-deps", "--quiet", "--dest", str(tmp_path), "attrs"]
     try:
         is_reached = subprocess.run(probe, capture_output=True, timeout=120).returncode == 0
@@ -229,6 +228,15 @@ def test_a_fresh_clone_of_this_checkout_and_its_wheel(tmp_path: Path, monkeypatc
     faulthandler.cancel_dump_traceback_later()  # This test is long, and each of its commands has a limit.
     clone = tmp_path / "yakt"
     subprocess.run(["git", "clone", "--quiet", str(ROOT), str(clone)], check=True)
+    return clone
+
+
+@pytest.mark.external
+@pytest.mark.slow
+@pytest.mark.before_release
+def test_a_fresh_clone_of_this_checkout_and_its_wheel(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With the real packages from pip's index, which also offers broken releases, and lacks one pinned version."""
+    clone = clone_this_checkout(tmp_path)
     for name in ("cattrs", "outcome", "flit_core"):
         write_wheel(tmp_path / "newer", name, "999", code=BROKEN)
     monkeypatch.setenv("PIP_FIND_LINKS", f"{os.environ.get('PIP_FIND_LINKS', '')} {tmp_path / 'newer'}")
@@ -248,3 +256,37 @@ def test_a_fresh_clone_of_this_checkout_and_its_wheel(tmp_path: Path, monkeypatc
     for python in (clone / ".venv/bin/python", tmp_path / "node/bin/python"):
         assert run(python, "-c", "import cattrs, trio, yakt.server.serve", cwd=tmp_path).returncode == 0
     assert run(clone / "tools" / "test", "--version", cwd=tmp_path).returncode == 0
+
+
+@pytest.mark.external
+@pytest.mark.slow
+@pytest.mark.before_release
+def test_the_quick_tests_of_a_fresh_clone_pass_after_the_nodes_of_the_readme_have_run(tmp_path: Path) -> None:
+    clone = clone_this_checkout(tmp_path)
+    installed = run(clone / "tools" / "yakt", "--help", cwd=clone)
+    assert installed.returncode == 0, installed.stderr
+    run_nodes_of_readme(clone)
+    assert all((clone / f"data/node{node_id}/meta.properties").exists() for node_id in (1, 2, 3))
+
+    tested = run(clone / "tools" / "test", cwd=clone, timeout=20 * 60, CI="")
+    assert tested.returncode == 0, tested.stdout[-20_000:] + tested.stderr
+
+
+def run_nodes_of_readme(clone: Path) -> None:
+    """The nodes get free ports, because another worker may be typing the manual at the default ones."""
+    originals = {path: path.read_text() for path in clone.glob("conf/*.toml")}
+    address = re.compile(r"127\.0\.0\.1:\d+")
+    defaults = set(address.findall("".join(originals.values())))
+    ports = dict(zip(defaults, free_ports(len(defaults)), strict=True))
+    for path, text in originals.items():
+        path.write_text(address.sub(lambda default: f"127.0.0.1:{ports[default[0]]}", text))
+
+    typist = Typist(clone, {**os.environ, "PYTHONPATH": ""})
+    try:
+        for step in steps_of((clone / "README.md").read_text(encoding="utf-8")):
+            if step.text.startswith("tools/yakt serve"):
+                typist.type(step)
+    finally:
+        typist.leave()
+    for path, text in originals.items():
+        path.write_text(text)

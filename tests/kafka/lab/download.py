@@ -1,12 +1,13 @@
 """Downloads the jars that the tests need, before any test waits for them: `python -m tests.kafka.lab.download`."""
 
+import os
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.registry import find_registry
-from tests.kafka.lab.releases import OLDEST_KRAFT
+from tests.kafka.lab.releases import BETWEEN, OLDEST_KRAFT
 from tests.kafka.lab.streams import find_streams
-from tests.kafka.suite.jars import find_jars
+from tests.kafka.suite.jars import QUICK_START, find_jars
 from yakt.lab.dev.releases import DEFAULT, TRIED, cached_release, find_release
 
 
@@ -15,9 +16,13 @@ def prepare_all():
 
     The downloads themselves run in turn, because Maven does not lock the files of its local repository.
     """
+    os.environ.setdefault("MAVEN_OPTS", " ".join(QUICK_START))
     with ThreadPoolExecutor(2) as pool:
-        archives = [pool.submit(with_class_data, find_release(version, print)) for version in TRIED]
+        with_archives = [version for version in TRIED if version not in BETWEEN]
+        archives = [pool.submit(with_class_data, find_release(version, print)) for version in with_archives]
         archives.append(pool.submit(with_class_data, cached_release(OLDEST_KRAFT, print)))
+        for version in BETWEEN:
+            find_release(version, print)
         find_streams(find_release(DEFAULT, print))
         find_registry()
         find_jars(DEFAULT)
