@@ -192,6 +192,7 @@ def test_completion(installed: Path, tmp_path: Path, shell: str) -> None:
     assert "yakt" in run(installed / "yakt", "completion", shell, cwd=tmp_path)
 
 
+@pytest.mark.before_release
 def test_a_git_url_gives_the_same_files(installed: Path, tmp_path: Path) -> None:
     if not (ROOT / ".git").exists():
         pytest.skip("this checkout is not a git repository")

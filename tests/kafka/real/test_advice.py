@@ -9,7 +9,7 @@ from tests.kafka.lab.releases import NEWEST, OLDEST
 from tests.kafka.real.advice import explain, type_the_only_write, wait_for_isr
 from tests.support.bad_days import logged
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 
 @pytest.fixture(scope="module")
@@ -22,7 +22,6 @@ def cluster(kafka_tools, tmp_path_factory):
         yield cluster
 
 
-@pytest.mark.before_release
 def test_a_broker_that_is_too_old_is_explained(cluster):
     leader = cluster.processes.node(cluster.leader())
     trio.from_thread.run_sync(cluster.processes.start, 14, trio_token=cluster._token)

@@ -24,7 +24,7 @@ from yakt.metadata.broker_keys import DYNAMIC_KEYS, HARMLESS_KEYS, NEW_IN_4, REM
 from yakt.metadata.config_keys import CORDONED_LOG_DIRS
 from yakt.metadata.rows import BROKER_CONFIG
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 NUMBERS = (
     -(2**63) - 1, -(2**63), -(2**31) - 1, -131_073, -131_072, -32_769, -32_768, -3, -2, -1, 0, 1, 2, 3, 4, 9, 10, 13,

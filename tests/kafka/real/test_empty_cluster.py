@@ -119,6 +119,7 @@ def wait_for_line(cluster, *words):
 
 
 @pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
+@BEFORE_RELEASE
 def test_records_outlast_a_lost_metadata_log_a_new_broker_and_a_restored_empty_backup(kafka_tools, tmp_path, version):
     """Broker 11 keeps running, broker 12 loses its metadata log, and broker 13 is new."""
     with running_cluster([version] * 3, tmp_path, kafka_tools, has_brokers_up=False) as cluster:

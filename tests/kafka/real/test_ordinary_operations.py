@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow]
 SHORT = {"seed": 1, "rounds": 1, "version": NEWEST}
 LONG = {"rounds": 3, "has_crashes": True}
 HISTORIES = [
-    pytest.param(SHORT, id="short"),
+    pytest.param(SHORT, id="short", marks=BEFORE_RELEASE),
     pytest.param({**LONG, "seed": 2, "version": NEWEST}, id="newest", marks=BEFORE_RELEASE),
     pytest.param({**LONG, "seed": 3, "version": OLDEST}, id="oldest", marks=BEFORE_RELEASE),
     pytest.param(

@@ -143,7 +143,7 @@ def operator(kafka_tools, tmp_path, version, levels):
         yield Operator(KafkaOnly(tools, tmp_path, levels, PROPERTIES))
 
 
-@pytest.mark.parametrize("down", [(), (13,)], ids=["healthy", "broker down"])
+@pytest.mark.parametrize("down", [(), pytest.param((13,), marks=BEFORE_RELEASE)], ids=["healthy", "broker down"])
 @pytest.mark.parametrize(("version", "levels"), RELEASES)
 async def test_no_pasted_command_does_harm(operator, version, down):
     kafka = operator.kafka
