@@ -88,7 +88,7 @@ class KafkaCluster:
     _token: trio.lowlevel.TrioToken
     _tools: Callable[[str], Tools]
     waits_for_brokers: bool = True
-    """Set this to False to act while a broker lags that is neither paused, stopped nor fenced."""
+    """Set this to False to act while a broker lags for a reason that `catch_up` does not know."""
     _stuck_at: dict[ProbedBroker, int | None] = attrs.Factory(dict)
     """The offset at which `catch_up` last gave up on a broker."""
 
@@ -104,7 +104,8 @@ class KafkaCluster:
         return answer
 
     def catch_up(self) -> None:
-        """Wait until each broker that serves and is not fenced has applied all that is committed now.
+        """Wait until the brokers have applied all that is committed now, except those that are stopped, paused or
+        fenced, or have a `HangingDisk` that hangs.
 
         Tests also break the quorum, lock this client out, and make brokers get stuck. None of that is a failure here:
         the wait then ends with a line in the test's output, and the test's own assertions decide.
@@ -114,7 +115,7 @@ class KafkaCluster:
 
     async def _catch_up(self) -> None:
         serving_nodes = [node for node in self.processes.nodes.values() if node.state == "serving"]
-        brokers = [broker for broker in self.processes.brokers.values() if broker.state == "serving"]
+        brokers = [broker for broker in self.processes.brokers.values() if broker.can_catch_up]
         if not brokers or 2 * len(serving_nodes) <= len(self.processes.nodes):
             return
         try:
@@ -135,13 +136,13 @@ class KafkaCluster:
         deadline = trio.current_time() + CATCH_UP_S
         while trio.current_time() < deadline:
             with trio.move_on_after(_PROBE_S):
-                while broker.state == "serving":
+                while broker.can_catch_up:
                     applied = await broker.applied_end_offset()
                     is_still_stuck = (broker, applied) in self._stuck_at.items()
                     if is_still_stuck or (applied is not None and applied >= end_offset):
                         return
                     await trio.sleep(0.01)  # No event tells of a replay.
-            if broker.state != "serving" or broker.id not in _ids(await self._unfenced_brokers()):
+            if not broker.can_catch_up or broker.id not in _ids(await self._unfenced_brokers()):
                 return
         self._stuck_at[broker] = applied
         print(f"not waiting for {broker.name}, which stays at offset {applied} instead of {end_offset}")

@@ -11,6 +11,7 @@ from typing import Self
 import pytest
 
 from tests.kafka.lab.launcher import launch_with
+from tests.kafka.lab.replay_probe import ProbedBroker
 from yakt.lab.dev.brokers import BrokerProcess
 
 
@@ -37,6 +38,8 @@ class HangingDisk:
         """Call this before the broker starts, once it has all its log directories."""
         disk = cls(broker.directory / f"broker{broker.id}.hanging", broker.data)
         launch_with(broker, *disk.launcher)
+        if isinstance(broker, ProbedBroker):
+            broker.does_disk_hang = lambda: bool(disk._lines)
         return disk
 
     def hang(self, *directories: Path, only_syncs: bool = False) -> None:

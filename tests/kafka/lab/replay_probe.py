@@ -3,6 +3,7 @@
 The probe needs no login and no listener of the broker, and writes nothing to the log. So it works in every cluster.
 """
 
+from collections.abc import Callable
 from pathlib import Path
 
 import attrs
@@ -19,12 +20,17 @@ _MAIN = "kafka.Kafka"
 class ProbedBroker(BrokerProcess):
     sockets: Path
     """The directory for the probe's socket, whose whole path may have only about 100 bytes."""
+    does_disk_hang: Callable[[], bool] = lambda: False
 
     @classmethod
     def like(cls, broker: BrokerProcess, sockets: Path) -> "ProbedBroker":
         """A copy of a broker that has not been started."""
         fields = {field.alias: getattr(broker, field.name) for field in attrs.fields(BrokerProcess)}
         return cls(**fields, sockets=sockets)
+
+    @property
+    def can_catch_up(self) -> bool:
+        return self.state == "serving" and not self.does_disk_hang()
 
     @property
     def _socket(self) -> Path:
