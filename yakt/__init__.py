@@ -1,3 +1,3 @@
 """YAKt, Yet Another KRaft: a KRaft metadata quorum on Trio. Where to start reading: yakt/README.md."""
 
-__version__ = "0.16.0"
+__version__ = "0.17.0"
