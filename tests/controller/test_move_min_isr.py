@@ -297,6 +297,19 @@ def test_the_work_grows_linearly_with_the_topics_and_is_done_in_pieces(monkeypat
     assert many_at_once <= 1.5 * few_at_once
 
 
+def test_the_moves_of_a_large_topic_do_not_hold_up_the_min_isr_of_another_topic(monkeypatch):
+    monkeypatch.setattr(moves, "LOOKUP_MAX", 50)
+    cluster = moving_cluster()
+    cluster.topic("small", [11])
+    cluster.topic("large", *[[11]] * 60)
+    of_large = [c.ReassignPartition("large", number, (12,)) for number in range(60)]
+    cluster.submit(c.Batch((c.ReassignPartition("small", 0, (12,)), *of_large)))
+    for _ in range(3):  # One piece for the large topic's config, and two for reading 60 partitions.
+        cluster.commit()
+    assert own_min_isr(cluster, "large") == "0001"
+    assert own_min_isr(cluster, "small") == "0001"
+
+
 def test_a_round_that_fails_is_repeated(monkeypatch):
     cluster = copying(11, 12)
     set_isr(cluster, 11, 12)

@@ -96,13 +96,16 @@ class MoveWork:
             if row is None or (value := self._note_need(row, minimums)) is None:
                 continue
             keys.add(row.key)
+
+            # Another partition of the topic may need a still lower value, so only a round raises one.
+            if value >= (_stored(state, row.topic) or math.inf):
+                continue
             if row.topic not in values:
                 room -= _cost(state, row.topic)
             values[row.topic] = min(value, values.get(row.topic, value))
 
-        # Another partition of the topic may need a still lower value, so only a round raises one.
-        falling = {topic: value for topic, value in values.items() if value < (_stored(state, topic) or math.inf)}
-        self._store(falling, begun=keys.union(begun))
+        if values:
+            self._store(values, begun=keys.union(begun))
 
     def _has_work(self) -> bool:
         return bool(self._may_inherit or self._has_lowered or self._state.partitions.keys_having(REASSIGNING))
