@@ -180,6 +180,8 @@ async def with_configs(server, stored):
         (f"topic/t retention.ms={YEAR}", "topic/t", "delete retention.ms"),
         ("", "topic/t", f"set retention.ms={YEAR}"),  # The brokers' files may keep records for ever.
         ("", "topic/t", "set retention.bytes=1"),
+        (f"topic/t retention.ms={DAY}", "topic/t", f"set segment.ms=600000 retention.ms={YEAR} retention.bytes=1"),
+        ("topic/t cleanup.policy=compact", "topic/t", "set retention.ms=-1 cleanup.policy=compact,delete"),
         (f"broker/ log.retention.ms={DAY};broker/1 log.retention.ms=-1", "topic/t", f"set retention.ms={YEAR}"),
         ("topic/t cleanup.policy=compact", "topic/t", "append cleanup.policy=delete"),
         ("topic/t cleanup.policy=compact", "topic/t", "delete cleanup.policy"),
@@ -228,6 +230,13 @@ async def test_without_acls_other_changes_of_configs_pass(server, stored, entity
     await with_configs(server, stored)
     result = await alter(await server.connect(), entity, changes)
     assert result.error_code == 0, result.error_message
+
+
+@pytest.mark.parametrize("changes", [f"set retention.ms={YEAR} retention.bytes=-1", "delete segment.ms"])
+async def test_a_change_that_is_safe_with_any_defaults_does_not_read_those_of_each_broker(server, monkeypatch, changes):
+    await with_configs(server, f"topic/t retention.ms={DAY} segment.ms=600000")
+    monkeypatch.delattr("yakt.kafka.config_changes.ConfigChanges._of_topic")
+    assert (await alter(await server.connect(), "topic/t", changes)).error_code == 0
 
 
 async def test_a_default_that_the_nodes_file_has_can_be_raised(server, monkeypatch):
