@@ -27,7 +27,9 @@ from yakt.cli import main
 from yakt.client import BlockingClient, open_client
 from yakt.errors import RefusedError
 from yakt.http import listener as http_listener
+from yakt.http.api_request import ApiRequest
 from yakt.http.application import Application
+from yakt.http.event_stream import EventStreams
 from yakt.http.rest.aliases import ALIASES
 from yakt.http.rest.routes import ROUTES
 from yakt.ids import format_uuid
@@ -873,3 +875,46 @@ async def test_clients_log_in(monkeypatch: pytest.MonkeyPatch, capfd: pytest.Cap
         monkeypatch.delenv("YAKT_PASSWORD")
         with pytest.raises(ValueError, match="user admin needs a password: set YAKT_PASSWORD"):
             BlockingClient(address)
+
+
+async def test_an_event_names_its_author_only_to_a_user_who_may_read_that_history() -> None:
+    async with closed_node() as (service, _):
+
+        async def change(line: str) -> None:
+            request = parse(f"{line} reason=audit")
+            origin = msgspec.structs.replace(request.origin, principal="User:admin")
+            assert isinstance(await service.submit(msgspec.structs.replace(request, origin=origin)), Answer), line
+
+        async def authored() -> dict[str, bool]:
+            """By what each event is about, whether it names its author."""
+            origin = Origin(principal="User:somebody")
+            request = ApiRequest(service, origin, {"since": str(since), "origin": "true"})
+            stream = await EventStreams(service, trio.Event()).open(request, None)
+            texts: list[str] = []
+
+            async def send(message: Any) -> None:
+                texts.append(message.get("body", b"").decode())
+                if "last.one" in texts[-1]:
+                    scope.cancel()
+
+            with trio.CancelScope() as scope:
+                await stream({"type": "http", "method": "GET"}, trio.sleep_forever, send)
+            events = map(json.loads, re.findall(r"(?m)^data: (.*)", "".join(texts)))
+            return {event.get("entity", event["_"]): "reason" in event for event in events if event["_"] != "acl"}
+
+        await change("BROKER REGISTER 77 host=a port=1")
+        await change("BROKER HEARTBEAT 77")
+        await change("TOPIC CREATE hidden replication=1")
+        for resource in ("cluster/", "topic/*"):
+            await change(f"ACL ADD {resource} principal=User:somebody operation=DESCRIBE_CONFIGS")
+        await change("ACL ADD topic/last.one principal=User:somebody operation=DESCRIBE")
+        since = service.applied_end_offset
+        await change("FEATURE SET share.version=1")
+        await change("QUOTA SET user=ann producer_byte_rate=1000")
+        await change("CONFIG SET topic/hidden segment.ms=600000")
+        await change("TOPIC CREATE last.one replication=1 config.segment.ms=600000")
+
+        of_own_topic = {"topic": True, "topic/last.one": True, "partition": True}
+        assert await authored() == {"feature": False, "quota": False, "topic/hidden": False, **of_own_topic}
+        await change("ACL ADD cluster/ principal=User:somebody operation=DESCRIBE")
+        assert await authored() == {"feature": True, "quota": True, "topic/hidden": False, **of_own_topic}

@@ -262,3 +262,13 @@ async def test_a_browser_that_finds_the_node_busy_tries_again(monkeypatch: pytes
     assert response.status_code == 200
     assert bytes(response.body).startswith(b"retry: 5000\nevent: unavailable\ndata: ")
     assert streams.refuse(RefusedError("BAD_ARGUMENT", "no such kind")) is None
+
+
+async def test_a_stream_whose_events_cannot_be_completed_in_time_ends_without_moving_its_id(monkeypatch):
+    async def refuse(_self, _requests):
+        return [RefusedError("OVERLOADED", "too many requests wait", retry=True)]
+
+    monkeypatch.setattr(FakeService, "submit_all", refuse)
+    _, last = await read_texts(FakeWatcher(8, [WatchEvent("topic", 8, {"name": "t"}, "t")]), 10)
+    assert last.startswith("event: unavailable\ndata: ")
+    assert "\nid: " not in last

@@ -96,10 +96,16 @@ class ApiRequest:
         if self.service.requires_login:
             await self.run_related(CheckPermissions(commands))
 
-    async def may(self, command: ServiceCommand) -> bool:
-        """Whether the client has the permission for this command. Raises RefusedError if that cannot be found out."""
+    async def may(self, command: ServiceCommand, *, is_local: bool = False) -> bool:
+        """Whether the client has the permission for this command. Raises RefusedError if that cannot be found out.
+
+        `is_local`: the ACLs that this node has applied by now decide, as they do for the events of a watch.
+        """
+        if not self.service.requires_login:
+            return True
+        ask = self.look_up if is_local else self.run_related
         try:
-            await self.require(command)
+            await ask(CheckPermissions((command,)))
         except RefusedError as refusal:
             if refusal.code != "FORBIDDEN":
                 raise

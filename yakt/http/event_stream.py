@@ -22,8 +22,9 @@ from yakt.line.arguments import OffsetOrTime, parse_integer
 from yakt.line.declarations import COMMANDS
 from yakt.line.replies import format_json
 from yakt.metadata.answers import Pairs, with_origin
+from yakt.metadata.entities import CLUSTER, Entity
 from yakt.metadata.moments import Moment
-from yakt.metadata.queries import FindTimes
+from yakt.metadata.queries import FindTimes, ReadHistory
 from yakt.node.interface import MetadataService, Watcher, WatchEvent
 
 STREAMS_MAX = 200
@@ -202,7 +203,13 @@ class EventStream(Response):
                     break
             events = [one for one in batch if isinstance(one, WatchEvent)]
             if events:
-                await _send_text(send, await self._format(events))
+                try:
+                    text = await self._format(events)
+                except RefusedError as refusal:
+                    await _send_text(send, _format_problem("unavailable", refusal))
+                    scope.cancel()
+                    return
+                await _send_text(send, text)
             elif not batch:
                 await _send_text(send, self._format_position())
             if batch and isinstance(batch[-1], RefusedError):
@@ -228,7 +235,32 @@ class EventStream(Response):
         assert isinstance(found, list)
         times = dict(zip(offsets, found, strict=True))
         origins = {offset: row.pairs for offset, row in zip(offsets, answer.rows, strict=with_origins)}
-        return "".join(format_event(event, times[event.offset], origins.get(event.offset)) for event in events)
+        hidden = await self._hidden_histories(events) if with_origins else ()
+
+        texts = []
+        for event in events:
+            is_hidden = hidden and _history_subject(event) in hidden
+            texts.append(format_event(event, times[event.offset], None if is_hidden else origins.get(event.offset)))
+        return "".join(texts)
+
+    async def _hidden_histories(self, events: Sequence[WatchEvent]) -> list[Entity]:
+        """The subjects of these events whose HISTORY the client may not read, and whose authors it must not learn."""
+        hidden = []
+        for subject in set(map(_history_subject, events)):
+            if subject is not None and not await self._request.may(ReadHistory(subject), is_local=True):
+                hidden.append(subject)
+        return hidden
+
+
+def _history_subject(event: WatchEvent) -> Entity | None:
+    """The entity whose HISTORY has this change. None if everybody who sees the event may read that history."""
+    if event.kind in ("topic", "partition"):
+        return None
+    if event.kind == "config":
+        kind, _, name = str(event.pairs["entity"]).partition("/")
+        if kind in ("topic", "group"):
+            return Entity(kind, name)
+    return CLUSTER
 
 
 async def _send_text(send: Send, text: str) -> None:
