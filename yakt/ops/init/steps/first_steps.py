@@ -126,7 +126,7 @@ class Guide:
             yield self.broker_firewall()
         yield self._start_brokers(brokers)
         yield from for_nodes
-        yield Step("Existing partitions stay where they are, with as many replicas, until `yakt reassign` moves them.")
+        yield Step("Existing partitions keep their brokers and their number of replicas until you run `yakt reassign`.")
         yield self._check()
 
         bootstrap = shell_word(addresses(self.layout.brokers[:3], self._broker_port))
