@@ -1,6 +1,6 @@
 """Which operation wrote a record."""
 
-from tests.past.test_record_times import Log
+from tests.past.timed_log import Log
 from yakt.batch import RecordBatch
 from yakt.ids import Epoch, Offset
 from yakt.metadata.codec import encode
