@@ -40,7 +40,7 @@ class PretendedBroker:
             broker_id,
             file["cluster.id"],
             bytes([broker_id, port % 256]) * 8,
-            MetadataLoader(broker_id, BrokerHealth()),
+            MetadataLoader(broker_id, BrokerHealth(), levels=range(1, 28)),
             static={int(voter): Address.parse(address) for voter, address in voters},
             bootstrap=tuple(Address.parse(address) for address in file[BOOTSTRAP].split(",") if address),
             listener=listener,
@@ -74,4 +74,5 @@ class PretendedBroker:
         self._scope.cancel()
 
     async def wait_serving(self):
-        await until(lambda: self.broker.state == "RUNNING")
+        await until(lambda: self.broker.state == "RUNNING" or self.broker.health.exited)
+        assert self.broker.state == "RUNNING", self.broker.health.summary

@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.kafka.fake import metadata_loader
 from tests.kafka.mistakes.pretended import PretendedBroker
 from tests.kafka.mistakes.site import open_site
 from tests.kafka.mistakes.table import BROKERS_LOG, MISTAKES
@@ -18,7 +17,6 @@ PAGE = Path(__file__).parents[3] / "docs" / "troubleshooting.md"
 async def test_one_command_names_the_setting_and_its_remedy_lets_the_broker_lead(name, tmp_path, monkeypatch):
     for module in "yakt.queries.joining", "yakt.node.replica.broker_contacts":
         monkeypatch.setattr(f"{module}.SILENT_S", 0.5)
-    monkeypatch.setattr(metadata_loader, "LEVELS", range(1, 28))
     async with open_site(MISTAKES[name].quorum, tmp_path, 1500, monkeypatch) as site:
         repaired, diagnosis = await site.make_and_repair(MISTAKES[name], PretendedBroker, "4.1.1")
         print(diagnosis)
