@@ -10,8 +10,6 @@ from functools import cache
 from importlib import import_module
 from typing import Any
 
-import cramjam
-
 GZIP, SNAPPY, LZ4, ZSTD = 1, 2, 3, 4
 SIZE_MAX = 16 * 1024 * 1024
 """Of the unpacked records of one batch."""
@@ -34,9 +32,17 @@ def unpack(codec: int, data: bytes) -> bytes | None:
             return _unpack_snappy(data)
         if codec == LZ4:
             return _unpack_lz4(data)
-    except (cramjam.DecompressionError, zlib.error, ImportError):  # Python can be built without zstd
+    except (_cramjam().DecompressionError, zlib.error, ImportError):  # Python can be built without zstd
         return None
     return None if codec else data
+
+
+@cache
+def _cramjam() -> Any:
+    """The module for snappy and LZ4. Most clusters need not load it, and it takes 1.5 MB."""
+    import cramjam
+
+    return cramjam
 
 
 @cache
@@ -69,9 +75,9 @@ def _unpack_snappy(data: bytes) -> bytes | None:
     """Each block starts with its decompressed size, which is checked before the library allocates that much."""
     out = bytearray()
     for block in _xerial_blocks(data) if data.startswith(_XERIAL) else [data]:
-        if len(out) + cramjam.snappy.decompress_raw_len(block) > SIZE_MAX:
+        if len(out) + _cramjam().snappy.decompress_raw_len(block) > SIZE_MAX:
             return None
-        out += bytes(cramjam.snappy.decompress_raw(block))
+        out += bytes(_cramjam().snappy.decompress_raw(block))
     return bytes(out)
 
 
@@ -86,7 +92,7 @@ def _xerial_blocks(data: bytes) -> Iterator[bytes]:
 def _unpack_lz4(data: bytes) -> bytes:
     """A frame need not state its size. The library raises DecompressionError when the buffer is full."""
     out = bytearray(min(len(data) * _LZ4_RATIO_MAX, SIZE_MAX))
-    size = cramjam.lz4.decompress_into(data, out)
+    size = _cramjam().lz4.decompress_into(data, out)
     return bytes(out[:size])
 
 
@@ -99,10 +105,10 @@ def pack(codec: int, data: bytes) -> bytes:
     if codec == SNAPPY:
         versions = (1).to_bytes(4) * 2
         blocks = (data[at : at + _BLOCK_SIZE] for at in range(0, len(data), _BLOCK_SIZE))
-        packed = (bytes(cramjam.snappy.compress_raw(block)) for block in blocks)
+        packed = (bytes(_cramjam().snappy.compress_raw(block)) for block in blocks)
         return _XERIAL + versions + b"".join(len(block).to_bytes(4) + block for block in packed)
     if codec == LZ4:
-        compressor = cramjam.lz4.Compressor(content_checksum=False, block_linked=False)  # Java refuses linked blocks
+        compressor = _cramjam().lz4.Compressor(content_checksum=False, block_linked=False)  # Java refuses linked blocks
         compressor.compress(data)
         return bytes(compressor.finish())
     return data
