@@ -109,8 +109,11 @@ async def test_a_controller_with_tls_or_logins_is_not_taken_for_stopped(
     backup, spare = tmp_path / "backup", tmp_path / "spare"
     with running_tools(cached_release(NEWEST, print)) as tools:
         async with combined_servers(tools, tmp_path, 1, 0, secured) as kafka:
-            async with following(tmp_path, kafka.controllers, *client({}), "--cluster-id", CLUSTER_ID) as follower:
-                await yakt("snapshot", "save", str(backup), "--server", str(follower.line_address))
+            # A follower without logins of its own hands out no backup of such a cluster, but its directory does.
+            words = (kafka.controllers, *client({}), "--cluster-id", CLUSTER_ID, "--data", "copy")
+            async with following(tmp_path, *words) as follower:
+                await yakt("feature", "list", "--server", str(follower.line_address))  # A read waits for the log.
+            await yakt("open", "copy", "snapshot", "save", str(backup))
             spare.mkdir()
             shutil.copy(kafka.servers[0].data / "meta.properties", spare)
             assert "the quorum works" in (await restore(backup, spare, *client({})))[1]
