@@ -60,7 +60,16 @@ class CombinedServers(Company):
             await run_sync(controller.format, self.tools, self.cluster_id, "--no-initial-controllers")
         await self.start(self.controllers)
         for controller in self.controllers:
+            await until(partial(self.has_caught_up, controller.id))
             await self.change_voters(COMBINED, "--command-config", str(controller.properties_path), "add-controller")
+
+    async def has_caught_up(self, server_id):
+        """Kafka refuses to add a controller that has never been at the end of the log."""
+        addresses = ",".join(map(self.controller_address, COMBINED))
+        words = ("--bootstrap-controller", addresses, "describe", "--replication")
+        head, *rows = map(str.split, (await run_sync(self.tools, "metadata-quorum", *words)).strip().splitlines())
+        column = head.index("LastCaughtUpTimestamp")
+        return any(row[0] == str(server_id) and int(row[column]) > 0 for row in rows)
 
     async def change_voters(self, voters, *words):
         """Through a broker, the request can fail with NOT_LEADER_OR_FOLLOWER long after an election."""
