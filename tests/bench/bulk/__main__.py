@@ -33,7 +33,7 @@ YAKT_SETTINGS = """
 controller.broker_session_timeout_ms = 86400000
 controller.leader_rebalance_interval_ms = {interval_s}000
 access = {{ allow_without_acl = true, super_users = ["User:ANONYMOUS"] }}
-log = {{ snapshot_bytes = {never}, snapshot_interval_ms = 86400000 }}
+log = {{ snapshot_bytes = {never}, snapshot_interval_ms = 86400000, retention_bytes = {never} }}
 quorum.fetch_timeout_ms = 2000
 """
 KAFKA_SETTINGS = {

@@ -174,7 +174,8 @@ async def test_a_starting_broker_that_has_begun_to_replay_gets_no_newer_snapshot
     """The broker loads the only snapshot. While it fetches a week of log, the node writes another, and restarts."""
     tools = kafka_tools(version)
     [config], ports = for_brokers(configs_like_kafka(tmp_path, nodes=1, base_port=0), 1)
-    on_request = attrs.evolve(config.log, snapshot_bytes=2**40, snapshot_interval_ms=2**40)
+    # Half of the retention is an upper limit for `snapshot_bytes`, and by default less than a week of log.
+    on_request = attrs.evolve(config.log, snapshot_bytes=2**40, snapshot_interval_ms=2**40, retention_bytes=2**41)
     async with open_cluster([attrs.evolve(config, log=on_request)], tmp_path, print) as servers:
         node = servers.node(1)
         servers.start(1)
