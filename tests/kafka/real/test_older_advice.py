@@ -62,10 +62,12 @@ async def test_an_old_log_is_followed_opened_and_restored_with_its_configs(kafka
             await kafka.tool(*create, "refused", "--replication-factor", "9", may_fail=True)
             await kafka.tool(*create, "orders")
             await kafka.tool("configs", "--alter", "--broker-defaults", "--add-config", "message.max.bytes=2000000")
-            async with following(tmp_path, *follow) as follower:
+            async with following(tmp_path, *follow, "--data", str(tmp_path / "copy")) as follower:
                 assert await follower.topics() == ["orders"]
                 assert "retention.ms" in str(await follower.read("HISTORY topic/orders"))
-                await yakt("snapshot", "save", str(tmp_path / "backup"), "--server", str(follower.line_address))
+                save = ("snapshot", "save", str(tmp_path / "backup"))
+                assert "yakt open DIR" in await yakt(*save, "--server", str(follower.line_address), status=1)
+                await yakt("open", str(tmp_path / "copy"), *save)
 
             await yakt("log", str(data), "--verify")
             image = opened(data).image
