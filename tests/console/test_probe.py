@@ -1,0 +1,11 @@
+"""`yakt probe`, which a container's engine starts every few seconds."""
+
+import subprocess
+import sys
+
+
+def test_the_probe_spends_no_time_on_importing_trio():
+    report = "import sys, yakt.console.probe; print(*sys.modules)"
+    imported = subprocess.run([sys.executable, "-c", report], capture_output=True, text=True, check=True).stdout.split()
+    assert "yakt.config.file" in imported
+    assert "trio" not in imported
