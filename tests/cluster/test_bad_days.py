@@ -125,10 +125,11 @@ async def test_a_small_disk_is_not_filled_by_one_segment_and_health_warns_before
         tmp_path, lambda config: attrs.evolve(config, log=LogConfig(retention_bytes=1_000_000))
     ) as cluster:
         leader, *_ = await roles(cluster)
-        for number in range(100):
-            await ask_until(leader, f"CONFIG SET client-metrics/one metrics={number}{'x' * 30_000}", lambda _: True)
+        lines = (f"CONFIG SET client-metrics/one metrics={number}{'x' * 30_000}" for number in range(100))
+        # A slow run has more no-op records between these writes, so a fixed offset would say nothing about bytes.
+        offsets = [(await ask_until(leader, line, lambda _: True))["offset"] for line in lines]
         await ask_until(leader, "SNAPSHOT CREATE", lambda _: True)
-        await ask_until(leader, "STATUS", lambda said: said["log_start"] > 60)
+        await ask_until(leader, "STATUS", lambda said: said["log_start"] > offsets[60])
         assert sum(path.stat().st_size for path in leader.config.node.data.rglob("*.log")) < 1_500_000
         set_fault(leader, "free", 150_000)
         await health(leader, ready=True, reason="is nearly full")
