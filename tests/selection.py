@@ -51,6 +51,7 @@ _LONG = (
     "tests/bench/",
     _REAL,
     "tests/docs/test_pages.py",  # Beside the JVMs of the first two units, its brokers would get too little CPU time.
+    "tests/lifecycle/",
     "tests/cluster/",
     "tests/ops/backup/",
 )
