@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.http.nodes import open_nodes
-from tests.page.views import BROKERS, ORDERS, run
+from tests.page.views import BROKERS, ORDERS, reading_timeline, run
 
 pytestmark = pytest.mark.processes
 
@@ -104,9 +104,14 @@ def test_the_chosen_time_is_shown_with_its_zone_and_a_bar_shows_the_state_after_
         expect(page.locator("#time-text")).to_contain_text("Nothing had changed since")
 
         page.get_by_role("link", name="Back to now").click()
-        spans = [row for row in node.lines("TIMELINE parts=120") if row["_"] == "span"]
-        place = next(place for place, span in enumerate(spans) if span["offset"] >= created["offset"])
         expect(page.locator("#past")).to_be_hidden()
+        node.stop()
+
+    with reading_timeline(node) as (reader, spans):
+        page = show(reader, timezone_id="Asia/Tokyo")
+        expect(page.locator("#topics tbody th")).to_have_text(["late", "orders"])
+        expect(page.get_by_role("slider")).to_be_enabled()
+        place = next(place for place, span in enumerate(spans) if span["offset"] >= created["offset"])
         bars = page.locator("#bars").bounding_box()
         page.mouse.click(bars["x"] + bars["width"] * (place + 0.2) / 120, bars["y"] + 30)
         expect(page.locator("#topics tbody th")).to_have_text(["orders"])

@@ -1,6 +1,5 @@
 """The time line, histories and forecasts on the page."""
 
-import json
 import re
 import subprocess
 import sys
@@ -14,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from tests.http.nodes import Node, open_nodes, request, run_nodes, until
-from tests.page.views import BROKERS, ORDERS, run, serving
+from tests.http.nodes import Node, open_nodes, run_nodes, until
+from tests.page.views import BROKERS, ORDERS, reading_timeline, run, serving
 from tests.support.aged import WEEK_HOURS, write_aged
 from yakt.lab.dev.configs import dev_configs
 
@@ -167,12 +166,10 @@ def test_the_needle_stands_at_the_chosen_time_of_a_quiet_period(show, tmp_path):
             run(node, "TOPIC CREATE late")
         node.stop()
 
-    # The log of a stopped node does not grow, so the page gets the same timeline as this test.
-    with serving("open", str(node.config.node.data)) as reader:
+    with reading_timeline(node) as (reader, spans):
         time = datetime.fromtimestamp(quiet_ms / 1000, UTC).isoformat(timespec="milliseconds")
         page = show(reader, f"/?at={time.replace('+00:00', 'Z')}")
         expect(page.locator("#topics tbody th")).to_have_text(["orders"])
-        *spans, _ = map(json.loads, request(reader.port, "POST", "/v1/lines", b"TIMELINE parts=120").body.splitlines())
         place = bisect_left([span["time"] for span in spans], quiet_ms)
         expect(page.get_by_role("slider")).to_have_value(str(place + 1))
 

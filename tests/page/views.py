@@ -1,9 +1,12 @@
 """What the tests of the page share: a small cluster, ways to open it, and what counts as green."""
 
 import contextlib
+import json
 import subprocess
 import sys
 from types import SimpleNamespace
+
+from tests.http.nodes import request
 
 FIND_GREEN = """() => [...document.querySelectorAll('body *')].filter((element) => {
   const style = getComputedStyle(element);
@@ -51,6 +54,18 @@ def serving(*words, port=0):
             yield SimpleNamespace(port=int(line.rpartition(":")[2]), process=process)
         finally:
             process.terminate()
+
+
+@contextlib.contextmanager
+def reading_timeline(stopped_node):
+    """Run `yakt open` on the node's files, and yield that reader and the spans for which its page draws bars.
+
+    A running node adds records of its own, such as the image's hash. Each stretches all bars, but the page loads them
+    only every two seconds.
+    """
+    with serving("open", str(stopped_node.config.node.data)) as reader:
+        *spans, _ = map(json.loads, request(reader.port, "POST", "/v1/lines", b"TIMELINE parts=120").body.splitlines())
+        yield reader, spans
 
 
 def note_texts(page, selector):
