@@ -12,7 +12,10 @@ def _real(names):
 PARTS = {
     "nodes": (
         "tests/cluster/",
+        "tests/controller/test_auto_demotion.py",
+        "tests/controller/test_policies_hold.py",
         "tests/http/",
+        "tests/lock_out/",
         "tests/node/",
         "tests/repair/",
         "tests/storage/",
@@ -20,6 +23,8 @@ PARTS = {
         "tests/lab/sim/",
         "tests/queries/",
         "tests/page/",
+        "tests/past/",
+        "tests/kafka/test_fuzz.py",
         "tests/kafka/test_repeated_forwarding.py",
         "tests/kafka/test_returning_histories.py",
         "tests/soak/test_soak.py",
@@ -57,7 +62,7 @@ PARTS = {
     "suite": ("tests/kafka/suite/",),
     "failures": _real(
         "best_replica crash_detection damaged_batch demotion exchanged_addresses failures late_requests "
-        "replaced_disks tolerated_failures"
+        "replaced_disks stopped_node tolerated_failures"
     ),
     "restarts": _real("quick_restarts"),
     "defaults": _real("defaults ordinary_operations upgrade without_super_users"),

@@ -79,12 +79,7 @@ def with_short_log(config):
 
 @pytest.mark.parametrize(
     "trimmed",
-    [
-        "none",
-        "intact",
-        pytest.param("leader", marks=pytest.mark.before_release),
-        pytest.param("both", marks=pytest.mark.before_release),
-    ],
+    ["intact", *(pytest.param(one, marks=pytest.mark.before_release) for one in ("none", "leader", "both"))],
 )
 async def test_the_manual_finds_every_record_that_the_leader_lacks(tmp_path, trimmed):
     is_intact_trimmed = trimmed in ("intact", "both")

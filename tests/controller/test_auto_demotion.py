@@ -4,6 +4,7 @@ import pytest
 
 from tests.controller.degraded import FAULTS, Fleet
 from tests.controller.probed_brokers import UNKNOWN
+from tests.support.seeds import seeds
 from yakt.controller.auto_demotion import QUIET_S, REPEAT_S
 from yakt.metadata.records import NoOpRecord
 from yakt.queries.in_words import in_words
@@ -235,7 +236,7 @@ def disturb(fleet, broker):
 
 
 @pytest.mark.slow_variants
-@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 60))])
+@pytest.mark.parametrize("seed", seeds(quick=6, in_ci=18, total=60))
 def test_only_a_broker_with_a_lasting_fault_is_demoted_and_never_two(seed):
     has_elr = seed % 2 == 0
     fleet = Fleet(3 + seed % 3, seed, has_elr=has_elr)

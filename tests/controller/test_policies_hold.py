@@ -12,6 +12,7 @@ from tests.controller.cluster import SETTINGS, Cluster, code_of
 from tests.controller.kafka_commands import isr_change
 from tests.node.cluster import parse
 from tests.support.policies import policies_of
+from tests.support.seeds import seeds
 from yakt.controller.decide import JUDGED
 from yakt.controller.registrations import FEATURES
 from yakt.metadata import commands as c
@@ -170,7 +171,7 @@ def check(before, after):
                 assert new[key] == old[key] or (new[key] or 0) >= (old[key] or math.inf)
 
 
-@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 30))])
+@pytest.mark.parametrize("seed", seeds(quick=2, in_ci=10, total=30))
 def test_no_command_breaks_a_policy(seed):
     cluster = started(seed)
     chance = random.Random(seed)

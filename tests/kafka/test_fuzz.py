@@ -12,8 +12,6 @@ from tests.kafka import fuzz
 from tests.kafka.frames import FRAMES
 from yakt.kafka import codec
 
-RUNS = 30_000
-
 
 def seeds() -> list[bytes]:
     """The requests in FRAMES.md, and the responses, for every API and version that can decode them."""
@@ -35,7 +33,8 @@ def test_the_fuzzed_function_reports_other_exceptions(monkeypatch: pytest.Monkey
 
 @pytest.mark.slow
 @pytest.mark.skipif(importlib.util.find_spec("atheris") is None, reason="atheris has no wheel for this platform")
-def test_fuzzing(tmp_path: Path) -> None:
+@pytest.mark.parametrize("runs", [10_000, pytest.param(30_000, marks=pytest.mark.before_release)])
+def test_fuzzing(tmp_path: Path, runs: int) -> None:
     corpus = tmp_path / "corpus"
     corpus.mkdir()
     for number, seed in enumerate(seeds()):
@@ -44,11 +43,11 @@ def test_fuzzing(tmp_path: Path) -> None:
         [
             # libFuzzer checks the peak memory, which a direct child inherits from pytest. A shell's child does not.
             "sh", "-c", '"$@"; exit $?', "sh",
-            sys.executable, "-m", "tests.kafka.fuzz", f"-runs={RUNS}", "-seed=1", "-max_len=4096", "-rss_limit_mb=1024",
+            sys.executable, "-m", "tests.kafka.fuzz", f"-runs={runs}", "-seed=1", "-max_len=4096", "-rss_limit_mb=1024",
             f"-artifact_prefix={tmp_path}/", str(corpus),
         ],
         cwd=Path(__file__).parents[2], capture_output=True, text=True, timeout=600, check=False,
         env={**os.environ, "PYTHONHASHSEED": "1"},  # so that the same seed always gives the same inputs
     )  # fmt: skip
     assert done.returncode == 0, done.stdout[-2000:] + done.stderr[-4000:]
-    assert f"Done {RUNS} runs" in done.stderr
+    assert f"Done {runs} runs" in done.stderr

@@ -12,9 +12,9 @@ from tests.kafka.fake.raft_client import RaftClient
 from tests.kafka.harness import find_address
 from tests.kafka.live_quorum import registration, running, write
 from tests.node.cluster import CLUSTER_ID, Node
-from tests.node.scrubbed import seeds
 from tests.node.trimming import SMALL_LOG
 from tests.support.polling import until
+from tests.support.seeds import seeds
 from yakt.kafka import apis, fetch
 from yakt.kafka.messages import brokers
 from yakt.node.observers import fetches, returning_brokers
@@ -148,7 +148,7 @@ class History:
 
 @pytest.mark.slow_variants(quick=1)
 @pytest.mark.parametrize("version", [17, 18])
-@pytest.mark.parametrize("seed", seeds(quick=1, in_ci=10, total=150))
+@pytest.mark.parametrize("seed", seeds(quick=1, in_ci=4, total=150))
 async def test_a_broker_neither_acts_on_old_metadata_nor_gets_a_snapshot_on_top_of_its_state(
     seed, version, autojump_clock, monkeypatch
 ):

@@ -24,10 +24,13 @@ from tests.lock_out.quorum import (
     kafka_deletion,
     kafka_password,
 )
+from tests.support.seeds import seeds
 from yakt.kafka import apis
 from yakt.kafka.messages import tokens
 
-SEEDS = range(*map(int, os.environ.get("YAKT_LOCK_OUT_SEEDS", "0-12").split("-")))
+SEEDS = seeds(quick=2, in_ci=4, total=12)
+if "YAKT_LOCK_OUT_SEEDS" in os.environ:
+    SEEDS = range(*map(int, os.environ["YAKT_LOCK_OUT_SEEDS"].split("-")))
 RESOURCES = (("orders", "LITERAL"), ("payroll", "LITERAL"), ("pay", "PREFIXED"), ("payroll", "PREFIXED"))
 NOBODYS_HOSTS = ("2001:db8::7%eth0", "[2001:db8::7]:9092")
 WITH_PASSWORD = USERS[:2]
@@ -240,7 +243,6 @@ async def give_access(operator):
         await operator.give_token(user)
 
 
-@pytest.mark.slow_variants(quick=2)
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_access_that_was_taken_away_fails_and_nobody_gains_any(seed, mock_clock, monkeypatch):
     chance = Random(seed)

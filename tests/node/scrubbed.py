@@ -2,7 +2,6 @@
 
 from contextlib import asynccontextmanager
 
-import pytest
 import trio
 
 from tests.logs import capture_logs
@@ -14,11 +13,6 @@ from yakt.storage import format as fmt
 from yakt.storage.store import LogLimits
 
 ALL_FAULTS = (*FAULTS, "longer")
-
-
-def seeds(quick, in_ci, total):
-    marks = [pytest.mark.slow, pytest.mark.before_release]
-    return [pytest.param(seed, marks=marks[: (seed >= quick) + (seed >= in_ci)]) for seed in range(total)]
 
 
 class Scrubbed:

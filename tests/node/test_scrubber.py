@@ -10,9 +10,10 @@ import trio
 
 from tests.logs import capture_logs
 from tests.node.cluster import Cluster
-from tests.node.scrubbed import ALL_FAULTS, Scrubbed, check_start, seeds, with_history, write
+from tests.node.scrubbed import ALL_FAULTS, Scrubbed, check_start, with_history, write
 from tests.storage.fake_files import PowerCut
 from tests.support.failing_disk import FAULTS
+from tests.support.seeds import seeds
 from yakt.errors import RefusedError, StorageError
 from yakt.node.scrubber import FOUND, REPAIRED
 from yakt.storage import format as fmt

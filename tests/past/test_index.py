@@ -10,6 +10,7 @@ import trio.testing
 from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster
 from tests.past.writes import some_write
+from tests.support.seeds import seeds
 from yakt.errors import RefusedError
 from yakt.image.describe import describe_event
 from yakt.image.from_log import load_image
@@ -119,8 +120,7 @@ def damaged(data: bytes, earlier: bytes, random: Random) -> bytes:
     )
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(quick=0, in_ci=2, total=6))
 async def test_answers_are_those_of_plain_replay(
     seed: int, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -6,8 +6,9 @@ from random import Random
 import pytest
 
 from tests.node.cluster import Cluster
-from tests.node.scrubbed import Scrubbed, seeds, write
+from tests.node.scrubbed import Scrubbed, write
 from tests.support.failing_disk import FAULTS
+from tests.support.seeds import seeds
 from yakt.errors import RefusedError
 from yakt.repair.sources import offer_of
 from yakt.storage import format as fmt

@@ -13,6 +13,7 @@ from tests.repair.disks import Node, epoch_batches
 from tests.storage.directories import NOW_MS, data, epoch_of, fill, read_all, replica, snapshot_bytes, take_snapshot
 from tests.storage.fake_files import PowerCut
 from tests.support.no_ops import idle
+from tests.support.seeds import seeds
 from yakt.batch import KRaftVersion, RecordBatch
 from yakt.errors import DamagedDirectoryError, StorageError
 from yakt.storage import format as fmt
@@ -155,8 +156,7 @@ class Life:
         self.store = self.node.open()
 
 
-@pytest.mark.slow_variants(quick=1)
-@pytest.mark.parametrize("seed", range(24))
+@pytest.mark.parametrize("seed", seeds(quick=1, in_ci=8, total=24))
 def test_a_start_ends_in_the_same_state_or_error_with_any_file_as_without_one(seed):
     life, stranger = Life(seed), Life(-1 - seed)
     chance = random.Random(seed)

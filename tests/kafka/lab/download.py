@@ -5,10 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.registry import find_registry
-from tests.kafka.lab.releases import BETWEEN, OLDEST_KRAFT
+from tests.kafka.lab.releases import BETWEEN
 from tests.kafka.lab.streams import find_streams
 from tests.kafka.suite.jars import QUICK_START, find_jars
-from yakt.lab.dev.releases import DEFAULT, TRIED, cached_release, find_release
+from yakt.lab.dev.releases import DEFAULT, TRIED, find_release
 
 
 def prepare_all():
@@ -20,7 +20,6 @@ def prepare_all():
     with ThreadPoolExecutor(2) as pool:
         with_archives = [version for version in TRIED if version not in BETWEEN]
         archives = [pool.submit(with_class_data, find_release(version, print)) for version in with_archives]
-        archives.append(pool.submit(with_class_data, cached_release(OLDEST_KRAFT, print)))
         for version in BETWEEN:
             find_release(version, print)
         find_streams(find_release(DEFAULT, print))

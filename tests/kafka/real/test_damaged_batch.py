@@ -12,7 +12,7 @@ from yakt.node.scrubber import FOUND
 from yakt.storage.format import LOG_DIRECTORY
 from yakt.wire.batch import split
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 
 def epochs_in(directory):
@@ -20,7 +20,7 @@ def epochs_in(directory):
     return {(batch.base_offset, batch.leader_epoch) for path in paths for batch in split(path.read_bytes())}
 
 
-@pytest.mark.parametrize("version", [TRIED[-1], pytest.param(TRIED[0], marks=pytest.mark.before_release)])
+@pytest.mark.parametrize("version", [TRIED[-1], TRIED[0]])
 def test_a_broker_is_never_sent_a_damaged_batch_of_the_log_or_of_a_snapshot(kafka_tools, version, tmp_path):
     with running_cluster([version], tmp_path, kafka_tools, steady, has_brokers_up=False) as cluster:
         nodes, broker = cluster.processes.nodes, cluster.broker(11)

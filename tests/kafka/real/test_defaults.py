@@ -104,6 +104,7 @@ def test_the_cluster_has_the_levels_of_its_brokers_and_min_isr_2_and_logs_that(c
     assert ("takes the feature levels of its first Kafka broker" in logged) == (release != OLDEST)
 
 
+@BEFORE_RELEASE
 def test_a_delayed_commit_of_javas_producer_exposes_no_aborted_record(cluster, release, delay, kafka_tools, tmp_path):
     """The manual says that brokers of the oldest release still expose the record."""
     cluster.tool("topics", "--create", "--topic", "payments")
@@ -183,7 +184,8 @@ def test_records_survive_the_lost_disk_of_the_last_in_sync_replica(cluster, rele
     assert records.read("refunds") == records.acknowledged["refunds"]
 
 
-@pytest.mark.parametrize("count", [1, pytest.param(2, marks=BEFORE_RELEASE)])
+@BEFORE_RELEASE
+@pytest.mark.parametrize("count", [1, 2])
 @pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
 def test_fewer_brokers_take_writes_groups_and_transactions(kafka_tools, tmp_path, version, count):
     with files_for(count).running([version] * count, tmp_path, kafka_tools) as cluster:

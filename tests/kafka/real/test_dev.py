@@ -19,6 +19,7 @@ from yakt.lab.dev.releases import TRIED
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 
+@pytest.mark.before_release
 def test_commands_typed_at_a_terminal(kafka_tools: Callable[[str], Tools], tmp_path: Path) -> None:
     version = kafka_tools(TRIED[0]).release.version
     words = ("dev", "--brokers", "1", "--kafka-version", version, "--base-port", "0", "--data", str(tmp_path))

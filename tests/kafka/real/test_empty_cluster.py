@@ -7,13 +7,13 @@ import pytest
 
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.records import Records
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST, OLDEST_AND_NEWEST
+from tests.kafka.lab.releases import NEWEST, OLDEST, OLDEST_AND_NEWEST
 from tests.kafka.real.restoring import NODES, restore
 from tests.support.polling import eventually
 from yakt import cli
 from yakt.storage import format as fmt
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 
 def fill(cluster, *broker_ids):
@@ -119,7 +119,6 @@ def wait_for_line(cluster, *words):
 
 
 @pytest.mark.parametrize("version", OLDEST_AND_NEWEST)
-@BEFORE_RELEASE
 def test_records_outlast_a_lost_metadata_log_a_new_broker_and_a_restored_empty_backup(kafka_tools, tmp_path, version):
     """Broker 11 keeps running, broker 12 loses its metadata log, and broker 13 is new."""
     with running_cluster([version] * 3, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
@@ -160,7 +159,6 @@ def test_records_outlast_a_lost_metadata_log_a_new_broker_and_a_restored_empty_b
         assert_everything_is_served(cluster, records)
 
 
-@BEFORE_RELEASE
 def test_a_discarded_broker_that_the_cluster_does_not_know_joins_with_a_new_meta_properties(kafka_tools, tmp_path):
     with running_cluster([NEWEST], tmp_path, kafka_tools) as cluster:
         broker = cluster.broker(11)
@@ -185,7 +183,6 @@ def test_a_discarded_broker_that_the_cluster_does_not_know_joins_with_a_new_meta
         assert_everything_is_served(cluster, Records(cluster))
 
 
-@BEFORE_RELEASE
 def test_running_and_restarted_brokers_outlast_every_epoch_of_an_empty_cluster(kafka_tools, tmp_path):
     """Brokers 11 and 12 keep running. Brokers 13 and 14 are restarted below, at and above their own epoch."""
 
@@ -217,7 +214,6 @@ def test_running_and_restarted_brokers_outlast_every_epoch_of_an_empty_cluster(k
         assert_everything_is_served(cluster, records)
 
 
-@BEFORE_RELEASE
 def test_a_refused_broker_is_a_source_for_a_restore_and_joins_once_it_is_emptied(kafka_tools, tmp_path):
     with running_cluster([NEWEST], tmp_path, kafka_tools) as cluster:
         records = fill(cluster)
@@ -239,7 +235,6 @@ def test_a_refused_broker_is_a_source_for_a_restore_and_joins_once_it_is_emptied
         assert_everything_is_served(cluster, Records(cluster))
 
 
-@BEFORE_RELEASE
 def test_a_broker_of_the_other_side_of_a_split_brain_returns_without_its_metadata_log(kafka_tools, tmp_path):
     with running_cluster([NEWEST], tmp_path, kafka_tools) as cluster:
         broker = cluster.broker(11)

@@ -15,7 +15,7 @@ import attrs
 import pytest
 
 from tests.kafka.lab.cluster import running_cluster
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
+from tests.kafka.lab.releases import NEWEST, OLDEST
 from tests.lab.broker.wire import Wire
 from tests.support.polling import eventually
 from yakt.config.settings import Listener, TlsConfig
@@ -27,6 +27,7 @@ from yakt.ops.certs import make_authority, make_certificates
 pytestmark = [
     pytest.mark.processes,
     pytest.mark.slow,
+    pytest.mark.before_release,
     pytest.mark.skipif(sys.platform != "linux", reason="other systems have only one loopback address"),
 ]
 NAMES = {1: "n1.localhost", 2: "n2.localhost", 3: "n3.localhost"}
@@ -77,7 +78,7 @@ def topics_at(broker):
         return [topic.name for topic in wire.metadata("later").topics if not topic.error_code]
 
 
-@pytest.mark.parametrize("protocol", ["PLAINTEXT", pytest.param("SSL", marks=BEFORE_RELEASE)])
+@pytest.mark.parametrize("protocol", ["PLAINTEXT", "SSL"])
 def test_a_broker_gets_metadata_again_once_its_cached_addresses_expire(kafka_tools, tmp_path, monkeypatch, protocol):
     certs = None
     properties = {"listener.security.protocol.map": f"PLAINTEXT:PLAINTEXT,CONTROLLER:{protocol}"}
@@ -111,7 +112,6 @@ def test_a_broker_gets_metadata_again_once_its_cached_addresses_expire(kafka_too
     assert any(f"broker 11 {DISCONNECTED}" in node.log_path.read_text() for node in nodes.values())
 
 
-@BEFORE_RELEASE
 def test_failovers_pauses_and_a_long_election_disconnect_no_broker(kafka_tools, tmp_path):
     def lose(fault, *process_ids, for_s=0):
         for process_id in process_ids:

@@ -10,13 +10,13 @@ import pytest
 import trio
 
 from tests.kafka.lab.combined import CLUSTER_ID, HANGS_S, Combined, combined_servers
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST, OLDEST_AND_NEWEST
+from tests.kafka.lab.releases import NEWEST, OLDEST, OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import Tools
 from tests.ops.backup.commands import yakt
 from tests.support.cluster import ok
 from tests.support.follower import Follower, following, refusal
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 State = dict[str, set[tuple[object, ...]]]
 
 
@@ -116,7 +116,6 @@ async def restore(kafka: Combined, follower: Follower, backup: Path, before: Sta
 
 
 @pytest.mark.parametrize(("version", "kraft_version"), [(OLDEST, 0), (NEWEST, 1)])
-@BEFORE_RELEASE
 async def test_the_follower_shows_what_kafkas_tools_show_and_its_backup_restores_three_controllers(
     kafka_tools: Callable[[str], Tools], tmp_path: Path, version: str, kraft_version: int
 ) -> None:
@@ -220,7 +219,6 @@ async def test_logins_and_certificates_work_and_each_refusal_says_what_to_do(
             await restore(kafka, follower, tmp_path / "backup", await same_state(kafka, follower))
 
 
-@BEFORE_RELEASE  # Kafka trims its log once a minute
 @pytest.mark.parametrize("version", [OLDEST, NEWEST])
 async def test_a_follower_begins_with_the_oldest_snapshot_of_a_trimmed_log(
     kafka_tools: Callable[[str], Tools], tmp_path: Path, version: str

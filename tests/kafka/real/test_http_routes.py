@@ -14,7 +14,7 @@ from yakt.http.rest.routes import ROUTES
 from yakt.line.declarations import COMMANDS
 from yakt.net.address import Address
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 REAL = 11
 SPARE = 21
 """A registration without a process, for the routes that add or remove a broker or a replica."""

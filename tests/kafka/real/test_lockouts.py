@@ -11,7 +11,7 @@ from tests.kafka.real.secure_cluster import PASSWORDS, User, for_known_users, se
 from tests.support.loopback import refusing_address
 from tests.support.polling import eventually
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 
 @pytest.fixture

@@ -12,14 +12,14 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from tests.kafka.lab.class_data import with_class_data
 from tests.kafka.lab.kafka_only import BROKERS, KafkaOnly
 from tests.kafka.lab.records import RECORDS, Records, segments_of
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST_KRAFT
+from tests.kafka.lab.releases import NEWEST, OLDEST_KRAFT
 from tests.kafka.lab.tools import running_tools
 from tests.support.checking import check, printed_commands, problems
 from tests.support.polling import HANGS_S, eventually
 from yakt.lab.dev.own_command import yakt_command
 from yakt.lab.dev.releases import TRIED, cached_release
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 MIN_ISR = "min.insync.replicas"
 RESET = "retention_can_reset"
@@ -31,12 +31,12 @@ PROPERTIES = {
     "unclean.leader.election.enable": "true",
 }
 RELEASES = [
-    pytest.param("2.8.2", "zookeeper", marks=BEFORE_RELEASE),
+    ("2.8.2", "zookeeper"),
     (OLDEST_KRAFT, "3.3-IV2"),
-    pytest.param("3.8.0", "3.6", marks=BEFORE_RELEASE),
-    pytest.param("4.1.1", "3.9", marks=BEFORE_RELEASE),
-    pytest.param("4.1.1", "4.1", marks=BEFORE_RELEASE),
-    pytest.param(NEWEST, "4.4", marks=BEFORE_RELEASE),
+    ("3.8.0", "3.6"),
+    ("4.1.1", "3.9"),
+    ("4.1.1", "4.1"),
+    (NEWEST, "4.4"),
 ]
 """Clusters below the levels of their release also get the commands for features."""
 
@@ -143,7 +143,7 @@ def operator(kafka_tools, tmp_path, version, levels):
         yield Operator(KafkaOnly(tools, tmp_path, levels, PROPERTIES))
 
 
-@pytest.mark.parametrize("down", [(), pytest.param((13,), marks=BEFORE_RELEASE)], ids=["healthy", "broker down"])
+@pytest.mark.parametrize("down", [(), (13,)], ids=["healthy", "broker down"])
 @pytest.mark.parametrize(("version", "levels"), RELEASES)
 async def test_no_pasted_command_does_harm(operator, version, down):
     kafka = operator.kafka
@@ -193,7 +193,6 @@ async def test_no_pasted_command_does_harm(operator, version, down):
     await kafka.run(scenario)
 
 
-@BEFORE_RELEASE
 @pytest.mark.parametrize(("version", "levels"), [("2.8.2", "zookeeper"), (OLDEST_KRAFT, "3.3"), ("3.8.0", "3.8")])
 async def test_the_steps_of_the_manual_cure_brokers_that_have_forgotten_their_retention(operator):
     kafka = operator.kafka

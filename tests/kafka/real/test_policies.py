@@ -17,7 +17,7 @@ from tests.support.policies import policies_of
 from yakt import cli
 from yakt.lab.dev.configs import with_policies
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 TOPIC = "payments.eu"
 BROKERS = (11, 12, 13)
 
@@ -94,7 +94,6 @@ def test_reassign_moves_an_older_topic_reports_a_violation_and_leaves_no_throttl
         assert "throttled" not in str(guarded.ask(f"CONFIG GET {entity}").rows)
 
 
-@pytest.mark.before_release
 def test_a_failure_a_roll_and_a_restore_work_and_the_topic_stays_protected(guarded, tmp_path):
     guarded.kill(11)
     wait_for_isr(guarded, TOPIC, 12, 13)

@@ -16,14 +16,14 @@ from confluent_kafka import Producer
 
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.records import Records, segments_of
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
+from tests.kafka.lab.releases import NEWEST, OLDEST
 from tests.kafka.real.advice import explain, type_the_only_write, wait_for_isr
 from tests.support.polling import HANGS_S, eventually
 from yakt.ids import format_uuid
 from yakt.logfiles.state import load_image
 from yakt.storage.format import LOG_DIRECTORY
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 SESSION_MS = 600_000
 REFUSED = "STALE_BROKER_EPOCH"
@@ -176,17 +176,14 @@ def assert_all_records_remain(cluster, records, *topics):
     assert read == {topic: records.acknowledged[topic] for topic in topics}, counts
 
 
-def case(release, *, is_in_ci=False, **options):
-    marks = () if is_in_ci else BEFORE_RELEASE
-    return pytest.param(
-        release, options, marks=marks, id=" ".join([release, *(f"{k}={v}" for k, v in options.items())])
-    )
+def case(release, **options):
+    return pytest.param(release, options, id=" ".join([release, *(f"{k}={v}" for k, v in options.items())]))
 
 
 @pytest.mark.parametrize(
     ("release", "options"),
     [
-        case(NEWEST, log_dirs=2, is_in_ci=True),
+        case(NEWEST, log_dirs=2),
         case(NEWEST, has_elr=True, failover="before"),
         case(NEWEST, has_elr=True, failover="before", keeps_metadata=True),
         case(NEWEST, failover="after"),
@@ -245,7 +242,6 @@ def try_to_produce(cluster, topic):
 
 
 @pytest.mark.parametrize("release", [NEWEST, OLDEST])
-@BEFORE_RELEASE
 def test_no_record_is_acknowledged_that_only_a_process_with_a_followers_id_has_copied(kafka_tools, tmp_path, release):
     with started(kafka_tools, tmp_path, release, detects_crashes=False, brokers=3) as cluster:
         cluster.terminate(13)
@@ -265,7 +261,6 @@ def test_no_record_is_acknowledged_that_only_a_process_with_a_followers_id_has_c
 
 
 @pytest.mark.parametrize("release", [NEWEST, OLDEST])
-@BEFORE_RELEASE
 def test_a_replica_that_has_caught_up_on_a_new_disk_leads_while_its_broker_pauses_its_reports(
     kafka_tools, tmp_path, release
 ):
@@ -298,7 +293,6 @@ def test_a_replica_that_has_caught_up_on_a_new_disk_leads_while_its_broker_pause
 
 
 @pytest.mark.parametrize("release", [NEWEST, OLDEST])
-@BEFORE_RELEASE
 def test_a_process_with_a_copied_id_leaves_the_partitions_of_the_healthy_broker_alone(kafka_tools, tmp_path, release):
     with started(kafka_tools, tmp_path, release, detects_crashes=False) as cluster:
         cluster.ask("TOPIC CREATE shared assignment=[[11,12]]")
@@ -353,7 +347,6 @@ def produce_with_a_tail(cluster, records, topic):
 
 
 @pytest.mark.parametrize("detects_crashes", [False, True])
-@BEFORE_RELEASE
 def test_one_damaged_replica_loses_no_record_although_its_broker_restarts_at_once(
     kafka_tools, tmp_path, detects_crashes
 ):
@@ -378,7 +371,6 @@ def test_one_damaged_replica_loses_no_record_although_its_broker_restarts_at_onc
 
 @pytest.mark.parametrize("detects_crashes", [False, True])
 @pytest.mark.parametrize("release", [NEWEST, OLDEST])
-@BEFORE_RELEASE
 def test_the_rules_for_new_directory_ids_hold_for_brokers_that_restart_at_once(
     kafka_tools, tmp_path, release, detects_crashes
 ):
@@ -417,7 +409,6 @@ def test_the_rules_for_new_directory_ids_hold_for_brokers_that_restart_at_once(
 
 
 @pytest.mark.parametrize("detects_crashes", [False, True])
-@BEFORE_RELEASE
 def test_a_leader_that_is_back_at_once_after_a_power_loss_does_not_replace_an_intact_replica_with_a_new_id(
     kafka_tools, tmp_path, detects_crashes
 ):

@@ -10,7 +10,7 @@ import pytest
 
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.records import RECORDS, Records, segments_of
-from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
+from tests.kafka.lab.releases import NEWEST, OLDEST
 from tests.kafka.real.advice import explain, type_the_only_write, wait_for_isr
 from tests.support.diverged_logs import elect_with_yakt, explain_at
 from tests.support.polling import eventually
@@ -18,7 +18,7 @@ from yakt.ids import format_uuid
 from yakt.logfiles.state import load_image
 from yakt.ops.backup.backup_file import describe, read_backup
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 
 def replace_disks(cluster, broker_id):
@@ -51,12 +51,7 @@ def has_actual_directories(cluster, broker_id):
 
 
 @pytest.mark.parametrize(
-    ("release", "has_elr", "log_dirs"),
-    [
-        (NEWEST, False, 2),
-        pytest.param(NEWEST, True, 1, marks=BEFORE_RELEASE),
-        pytest.param(OLDEST, False, 2, marks=BEFORE_RELEASE),
-    ],
+    ("release", "has_elr", "log_dirs"), [(NEWEST, False, 2), (NEWEST, True, 1), (OLDEST, False, 2)]
 )
 def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, tmp_path, release, has_elr, log_dirs):
     with running_cluster([release] * 2, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
@@ -96,7 +91,6 @@ def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, t
         assert lost_marks(cluster) == 0
 
 
-@BEFORE_RELEASE
 def test_offline_partitions_return_after_a_new_minimum_a_copied_disk_and_the_loss_of_all_disks(kafka_tools, tmp_path):
     with running_cluster([NEWEST] * 2, tmp_path, kafka_tools) as cluster:
         cluster.ask("CONFIG SET broker/ min.insync.replicas=2")
@@ -134,7 +128,6 @@ def recreate_meta_properties(cluster, broker_id):
         file.write_text(re.sub("directory.id=.*", f"directory.id=A{format_uuid(os.urandom(16))[1:]}", file.read_text()))
 
 
-@BEFORE_RELEASE
 def test_a_leader_that_lost_power_does_not_replace_an_intact_replica_with_a_new_id(kafka_tools, tmp_path):
     with running_cluster([NEWEST] * 2, tmp_path, kafka_tools) as cluster:
         cluster.store_min_isr()
@@ -170,7 +163,6 @@ def read_as_new_group(cluster, topic, group):
 
 
 @pytest.mark.parametrize(("release", "has_elr"), [(NEWEST, False), (NEWEST, True), (OLDEST, False)])
-@BEFORE_RELEASE
 def test_new_directory_ids_on_intact_disks_and_on_ephemeral_ones(kafka_tools, tmp_path, release, has_elr):
     with running_cluster([release] * 2, tmp_path, kafka_tools) as cluster:
         if has_elr:

@@ -14,7 +14,7 @@ from tests.support.polling import until
 from yakt import cli
 from yakt.lab.dev.configs import dev_configs
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 
 def with_http(config):

@@ -17,7 +17,7 @@ from tests.support.sockets import free_ports
 from yakt.config.settings import AccessConfig
 from yakt.lab.dev.configs import format_config
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.before_release]
 
 LOGINS = (
     "org.apache.kafka.common.security.plain.PlainLoginModule required "
@@ -160,7 +160,6 @@ def policy_of(cluster, topic):
     return row["value"]
 
 
-@pytest.mark.before_release
 @pytest.mark.parametrize("protocol", ["classic", "streams"])
 def test_kafka_streams_starts_and_restarts_with_a_login(without_authorizer, tmp_path, protocol):
     """With the classic protocol the program creates its internal topics. With the other, its broker does that."""
@@ -183,7 +182,6 @@ def test_kafka_streams_starts_and_restarts_with_a_login(without_authorizer, tmp_
     assert policy_of(cluster, "word-count-counts-changelog") == "compact"
 
 
-@pytest.mark.before_release
 def test_kafka_connect_starts_and_restarts_with_a_login(without_authorizer, tmp_path):
     cluster, address = without_authorizer
     [port] = free_ports(1)

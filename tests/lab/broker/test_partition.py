@@ -7,6 +7,7 @@ import pytest
 
 from tests.lab.broker.records import batch, decoded
 from tests.lab.broker.scene import IDS, Scene
+from tests.support.seeds import seeds
 from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker.batches import ProducedBatch
 from yakt.lab.broker.errors import RequestError
@@ -47,7 +48,7 @@ def test_a_write_is_not_acknowledged_by_a_leader_that_was_away() -> None:
 
 
 @pytest.mark.slow_variants
-@pytest.mark.parametrize("seed", [*range(5), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(5, 40))])
+@pytest.mark.parametrize("seed", seeds(quick=5, in_ci=12, total=40))
 def test_what_is_acknowledged_survives_clean_elections_exactly_once(seed: int) -> None:
     chance = random.Random(seed)
     scene = Scene(min_isr=1 + seed % 2)

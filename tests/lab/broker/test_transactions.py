@@ -12,6 +12,7 @@ from tests.lab.broker.records import TRANSACTIONAL, batch, committed, encoded
 from tests.lab.broker.scene import IDS, Scene
 from tests.lab.broker.wire import WAIT_S, Wire
 from tests.support.polling import eventually
+from tests.support.seeds import seeds
 from yakt.ids import Uuid
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.lab.broker.batches import Marker, ProducedBatch, marker_batch
@@ -110,7 +111,7 @@ def application(world: World, chance: random.Random):
 
 
 @pytest.mark.slow_variants
-@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 30))])
+@pytest.mark.parametrize("seed", seeds(quick=3, in_ci=10, total=30))
 def test_each_record_comes_out_once_whatever_fails(seed: int) -> None:
     chance, world = random.Random(seed), World()
     running, fenced, seen = [], 0, {key: [] for key in OUTPUTS}

@@ -57,8 +57,8 @@ def test_a_break_does_not_make_the_later_faults_more_frequent():
     assert 70 < len(times) < 130
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("mode", ["fast", pytest.param("full", marks=pytest.mark.before_release)])
+@pytest.mark.before_release
+@pytest.mark.parametrize("mode", ["fast", "full"])
 def test_most_seeds_have_writes_at_stake_in_several_failovers(mode):
     """Each new kind of fault can dilute the others, until the seeds no longer reach a failover."""
     phases = []

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from tests.node.cluster import Cluster, Node
 from tests.node.trimming import SMALL_LOG, fill_and_trim
+from tests.support.seeds import seeds
 from yakt.controller import record_writer
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID
@@ -276,8 +277,7 @@ def test_a_repeated_command_that_a_second_failover_loses_answers_for_both_attemp
     assert (failover.survived(11), told(reply)[1]) == outcome
 
 
-@pytest.mark.slow_variants(quick=20)
-@pytest.mark.parametrize("seed", range(200))
+@pytest.mark.parametrize("seed", seeds(quick=20, in_ci=60, total=200))
 def test_every_answer_agrees_with_the_committed_log(seed, monkeypatch):
     random = Random(seed)
     sizes = [random.choice([SMALL, 2, NEVER_SPLIT, PART, LARGE, random.randrange(30)]) for _ in range(5)]

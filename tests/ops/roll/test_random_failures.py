@@ -15,6 +15,7 @@ import pytest
 
 from tests.ops.roll.model_brokers import ModelBrokers
 from tests.ops.roll.rolls import WAIT_S, Rolls
+from tests.support.seeds import seeds
 from yakt.testing import KafkaCluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.processes]
@@ -123,7 +124,7 @@ def test_no_restart_is_unsafe_at_the_time_of_its_check(tmp_path, seed):
         assert (chaos.finished, rolls.file.exists()) == (set(cluster.broker_ids), False)
 
 
-@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.parametrize("seed", seeds(quick=5, in_ci=5, total=15))
 @pytest.mark.parametrize("change", [None, "cannot lead", "no disk", "empty disk", "refilled disk"])
 async def test_a_bad_change_reaches_only_the_first_round(tmp_path, monkeypatch, autojump_clock, change, seed):
     async def roll_with_interruptions():

@@ -163,6 +163,7 @@ def test_the_coordinator_dies_before_the_commit(stage: Stage, processes: Mapping
     cast.do("read {name}", answer="ok first end")
 
 
+@pytest.mark.before_release
 def test_kafka_streams_counts_each_word_once_through_a_killed_broker(
     stage: Stage, kafka_tools: Callable[[str], Tools], tmp_path: Path
 ) -> None:
