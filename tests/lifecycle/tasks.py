@@ -195,8 +195,8 @@ def replace_lost_machines(cluster):
     assert re.findall(r"- voter .*address=(\w+)", cluster.ask("quorum show")) == cluster.nodes
 
 
-def restore(cluster):
-    """Return to the backup after all nodes' disks are lost."""
+def restore(cluster, changed_user=None):
+    """Return to the backup after all nodes' disks are lost. `changed_user` has got a new password since the backup."""
     operator = cluster.operator
     cluster.ask("acl add topic/later --principal User:later --operation READ")
     operator.follow_manual("backups.md", "1. Stop all nodes, and move their data directories away")
@@ -204,7 +204,13 @@ def restore(cluster):
     operator.follow_manual("backups.md", "3. Choose the source")
     restore_step = "6. Run the restore on one node"
     if cluster.has_brokers:
-        printed = operator.follow_manual("backups.md", restore_step, 1, broker11=_copy_most_recent_log(operator))
+        script = manual.scripts("backups.md", restore_step)[1].replace("broker11", _copy_most_recent_log(operator))
+        if changed_user is not None:
+            refusal = cluster.hosts["n1"].run(script, check=False)
+            assert f"is the old one again: {changed_user} " in refusal
+            assert "add --access backup" in refusal
+            script = f"{script.rstrip()} --access backup"
+        printed = operator.type(script, "n1")
     else:
         printed = operator.follow_manual("backups.md", restore_step, 2)
     assert START_SERVICE in printed
