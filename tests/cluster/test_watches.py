@@ -91,9 +91,8 @@ async def test_an_idle_watch_fails_when_its_cluster_has_lost_the_quorum(tmp_path
             await watching.stdout.aclose()
 
 
-@pytest.mark.before_release
-async def test_an_idle_watch_moves_on_from_a_node_that_is_cut_off() -> None:
-    """The links between these nodes are simulated, but their line ports and their clock are real."""
+async def test_an_idle_watch_moves_on_from_a_node_that_is_cut_off(autojump_clock) -> None:
+    """The clock and the links between these nodes are simulated, but their line ports are real."""
 
     async def listen(servers: str) -> None:
         async with open_client(servers) as client, aclosing(client.watch(since=0, kind="quota")) as events:
