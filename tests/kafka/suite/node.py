@@ -35,26 +35,34 @@ def run(connection):
     if main(["example-config", "--from-kafka", str(PROPERTIES)]):
         return
     (file,) = Path().glob("node*.toml")
-    file.write_text(_with_voters(_with_kafka_defaults(_with_acls_enforced(file.read_text()))))
+    file.write_text(_with_voters(_with_kafka_defaults(_with_access_chosen(file.read_text()))))
 
     line_port = tomllib.loads(file.read_text())["line"]["listen"].rpartition(":")[2]
     print(f"configured: pid={os.getpid()} line_port={line_port}")
     print("exit status", main(["serve", str(file)]))
 
 
-def _with_acls_enforced(text):
-    """Follow the advice of example-config: a node enforces all ACLs only if it has a super user."""
-    if re.search(r"(?m)^authorizer\.class\.name=.*\.StandardAuthorizer$", PROPERTIES.read_text()):
+def _with_access_chosen(text):
+    """Follow YAKt's advice: a super user makes a node enforce all ACLs, and `ignore_acls` stands for no authorizer."""
+    properties = PROPERTIES.read_text()
+    if re.search(r"(?m)^authorizer\.class\.name=.*\.StandardAuthorizer$", properties):
         return text.replace("super_users = []", 'super_users = ["User:nobody"]')
-    return text
+    if re.search(r"(?m)^authorizer\.class\.name=.", properties):
+        return text
+    return _with_defaults(text, "access", {"ignore_acls": True})
 
 
 def _with_kafka_defaults(text):
     """Kafka's tests expect Kafka's defaults, where YAKt has safer ones."""
-    chosen = tomllib.loads(text).get("controller", {})
-    lines = "".join(f"{key} = {json.dumps(value)}\n" for key, value in CONTROLLER.items() if key not in chosen)
-    text, count = re.subn(r"(?m)^\[controller\].*\n", rf"\g<0>{lines}", text)
-    return text if count else f"{text}\n[controller]\n{lines}"
+    return _with_defaults(text, "controller", CONTROLLER)
+
+
+def _with_defaults(text, table, defaults):
+    """Add the settings that this table of the file lacks."""
+    chosen = tomllib.loads(text).get(table, {})
+    lines = "".join(f"{key} = {json.dumps(value)}\n" for key, value in defaults.items() if key not in chosen)
+    text, count = re.subn(rf"(?m)^\[{table}\].*\n", rf"\g<0>{lines}", text)
+    return text if count else f"{text}\n[{table}]\n{lines}"
 
 
 def _with_voters(text):
