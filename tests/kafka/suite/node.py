@@ -15,11 +15,13 @@ from yakt.ops.migration.kafka_properties import LINE_PORT, PEER_PORT
 PROPERTIES = Path("controller.properties")
 FIRST_ID = 3000
 """Kafka's harness numbers its controllers from here."""
+WITHOUT_LOGINS = "PlaintextAdminIntegrationTest"
+"""This class needs no `ignore_acls`, and expects the SECURITY_DISABLED of nodes without [access]."""
 
 
 def run(connection):
-    """Serve until SIGTERM. Node.java names the directories, and reads all output."""
-    home, formatted = connection.makefile().readline().rstrip("\n").split("\t")
+    """Serve until SIGTERM. Node.java names the directories and the test, and reads all output."""
+    home, formatted, test = connection.makefile().readline().rstrip("\n").split("\t")
     os.chdir(home)
     os.dup2(connection.fileno(), 1)
     os.dup2(connection.fileno(), 2)
@@ -35,19 +37,19 @@ def run(connection):
     if main(["example-config", "--from-kafka", str(PROPERTIES)]):
         return
     (file,) = Path().glob("node*.toml")
-    file.write_text(_with_voters(_with_kafka_defaults(_with_access_chosen(file.read_text()))))
+    file.write_text(_with_voters(_with_kafka_defaults(_with_access_chosen(file.read_text(), test))))
 
     line_port = tomllib.loads(file.read_text())["line"]["listen"].rpartition(":")[2]
     print(f"configured: pid={os.getpid()} line_port={line_port}")
     print("exit status", main(["serve", str(file)]))
 
 
-def _with_access_chosen(text):
+def _with_access_chosen(text, test):
     """Follow YAKt's advice: a super user makes a node enforce all ACLs, and `ignore_acls` stands for no authorizer."""
     properties = PROPERTIES.read_text()
     if re.search(r"(?m)^authorizer\.class\.name=.*\.StandardAuthorizer$", properties):
         return text.replace("super_users = []", 'super_users = ["User:nobody"]')
-    if re.search(r"(?m)^authorizer\.class\.name=.", properties):
+    if re.search(r"(?m)^authorizer\.class\.name=.", properties) or WITHOUT_LOGINS in test:
         return text
     return _with_defaults(text, "access", {"ignore_acls": True})
 

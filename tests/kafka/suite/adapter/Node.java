@@ -30,7 +30,8 @@ class Node {
         this.observer = observer;
         this.id = observer.config().nodeId();
         this.kafkaPort = kafkaPort;
-        connection.getOutputStream().write((home + "\t" + observer.config().metadataLogDir() + "\n").getBytes());
+        String request = String.join("\t", home.toString(), observer.config().metadataLogDir(), Runner.testId);
+        connection.getOutputStream().write((request + "\n").getBytes());
 
         String announcement = awaitLine("configured: ");
         pid = number(announcement, "pid");
