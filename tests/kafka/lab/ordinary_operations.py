@@ -97,7 +97,7 @@ class History:
         self._pool_sizes: dict[tuple[str, str], int] = {}
         self._kind = "start"
 
-    def run(self, rounds: int, *, has_crashes: bool) -> None:
+    def run(self, rounds: int, *, has_crashes: bool, kinds: Collection[str] | None) -> None:
         operations: list[tuple[str, Callable[[], None]]] = [
             ("create", partial(self._create, "default")),
             ("add partitions", self._add_partitions),
@@ -117,6 +117,8 @@ class History:
         if has_crashes:
             operations.append(("crash a broker", partial(self._restart_broker, self._cluster.kill)))
             operations.append(("crash a node", partial(self._restart_node, self._cluster.kill)))
+        if kinds is not None:
+            operations = [(kind, operation) for kind, operation in operations if kind in kinds]
 
         self._start()
         for _ in range(rounds):
@@ -427,14 +429,19 @@ def run_history(
     version: str,
     restarted_version: str | None = None,
     has_crashes: bool = False,
+    kinds: Collection[str] | None = None,
     sources: Path = SOURCES,
 ) -> Outcome:
-    """Run one history on a new cluster. With `restarted_version`, a restart also upgrades the broker."""
+    """Run one history on a new cluster. With `restarted_version`, a restart also upgrades the broker.
+
+    `kinds` limits the operations. A test that looks for one fault of an earlier release needs that, because the timing
+    and the placement of replicas decide which of its faults a whole history meets first.
+    """
     with ShortFiles(sources).running([version] * 3, directory, tools) as cluster:
         try:
             with running_clients(cluster, directory) as clients:
                 history = History(cluster, clients, seed, tools(restarted_version or version).release)
-                history.run(rounds, has_crashes=has_crashes)
+                history.run(rounds, has_crashes=has_crashes, kinds=kinds)
         finally:
             processes.kill_all(cluster.processes.brokers.values())
     return history.outcome

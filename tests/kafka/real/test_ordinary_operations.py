@@ -36,7 +36,7 @@ def test_no_operation_stops_writes_and_a_lost_disk_loses_no_record(kafka_tools, 
 
 
 @BEFORE_RELEASE
-def test_the_short_history_finds_that_0_16_0_stops_writes_during_a_copy(kafka_tools, tmp_path, tmp_path_factory):
+def test_a_history_of_moves_finds_that_0_16_0_stops_writes_during_a_copy(kafka_tools, tmp_path, tmp_path_factory):
     released = check_out("282c3a05", tmp_path_factory.mktemp("release"))
     with pytest.raises(WritesStoppedError):
-        run_history(tmp_path, kafka_tools, **SHORT, sources=released)
+        run_history(tmp_path, kafka_tools, **SHORT, kinds={"move", "grow"}, sources=released)
